@@ -33,10 +33,10 @@ HOT = {
     "channel": "effects scheduler session",
     "wire": "agent_frame agent_message counters event_line",
 }
-"""What an event passes through, by package; all else stays as it is. A class that is compiled has only compiled heirs."""
+"""The modules on the path of an event, by package. Subclasses of a compiled class must be compiled too."""
 
 SETTINGS = "[mypy]\nstrict = true\nignore_missing_imports = true\n"
-"""Of its own, so that no setting of the project and no installed stub changes what is made of the sources."""
+"""Separate mypy settings, so that neither the project's settings nor installed stubs change the native code."""
 
 BUILD = """
 import sys
@@ -53,7 +53,7 @@ setup(
 
 
 class CannotCompile(Exception):
-    """What is missing, and who must do what."""
+    """The build failed; the message names the missing tool and the remedy."""
 
 
 def hot_modules() -> list[str]:
@@ -79,7 +79,7 @@ def build(target: Path, *, is_quick: bool = False) -> list[Path]:
 
 
 def _drop_removed(package: Path) -> None:
-    """Sources that are gone are gone in the copy too."""
+    """Delete the copies of removed sources."""
     for path in package.rglob("*.py"):
         if not (ROOT / "src/garrison" / path.relative_to(package)).exists():
             path.unlink()
@@ -133,11 +133,11 @@ class CompiledWheel(BuildHookInterface[Any]):
         return self._is_quick() or os.environ.get("GARRISON_COMPILE") == "1"
 
     def dependencies(self) -> list[str]:
-        """What the building needs besides hatchling."""
+        """Return the build requirements besides hatchling."""
         return ["mypy[mypyc]>=2.4"] if self._is_wanted() else []
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
-        """Before the wheel is written."""
+        """Compile the modules before the wheel is written."""
         if version == "editable" or not self._is_wanted():
             return
         target = ROOT / ("build/quick" if self._is_quick() else "build/compiled")
@@ -148,7 +148,7 @@ class CompiledWheel(BuildHookInterface[Any]):
 
 
 def main() -> int:
-    """Builds, and says where; 1 where it cannot."""
+    """Build and print the folder; return 1 after a failure."""
     target = ROOT / "build/compiled"
     try:
         found = build(target)

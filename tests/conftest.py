@@ -1,5 +1,4 @@
-"""What holds for all tests: which files come first, compiled modules are kept between processes, and a property's
-outcome follows from the code alone.
+"""Settings of all tests: their order, a shared bytecode cache, and repeatable property tests.
 
 `pytest --hypothesis-profile=default` looks for new examples instead.
 """
@@ -25,7 +24,7 @@ settings.register_profile(
     "garrison",
     derandomize=True,
     database=None,
-    deadline=None,  # how long an example takes is the machine's affair: others work on it, too
+    deadline=None,  # a busy machine makes any example slow
     suppress_health_check=[HealthCheck.too_slow],
     print_blob=True,
 )
@@ -34,10 +33,10 @@ settings.load_profile("garrison")
 
 @pytest.hookimpl(tryfirst=True)  # before the groups are read
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """What takes long comes first, so that no worker is left with it at the end.
+    """Put slow tests first, so that no worker runs one alone at the end.
 
-    A worker takes a file as a whole, as its tests may share something; but a test that is marked slow itself, not with
-    its file, is given out alone. Files that need the reference ruleset go to one worker, which compiles it once.
+    A worker takes a whole file, because its tests may share fixtures. A test with its own `slow` mark is scheduled
+    alone. Files that need the reference ruleset go to one worker, which compiles it once.
     """
     slow = {item.path for item in items if item.get_closest_marker("slow") is not None}
     items.sort(

@@ -1,4 +1,4 @@
-"""Real processes under real faults, and a table of what it cost: `python -m tests.chaos` (all faults) or `--short`."""
+"""Runs real processes under real faults and prints the outages: `python -m tests.chaos [--short]`."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""A program that uses the API of whatever node answers: reads, and writes beside them; where one fails, at the next node.
+"""Reads and writes through the API, and moves to the next node after a failure. Prints one JSON line for each call.
 
-python -m tests.chaos.caller PORT ADDRESS,ADDRESS PASSWORD-FILE     a JSON line on its output for each call
+Usage: python -m tests.chaos.caller PORT ADDRESS,ADDRESS PASSWORD-FILE
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class Caller:
         self._context.verify_mode = ssl.CERT_NONE
 
     def call(self, kind: str, method: str, path: str, body: Any = None) -> dict[str, Any]:
-        """What came of one call; a token that is refused is renewed for the next."""
+        """Return the outcome of one call. A refused token is renewed before the next call."""
         server, began = self._servers[self._turn % len(self._servers)], time.time()
         told = {"kind": kind, "server": server, "began": began}
         try:
@@ -69,7 +69,7 @@ class Caller:
 
 
 def call_on(port: int, servers: list[str], password_file: Path) -> None:
-    """Until the process is ended."""
+    """Call the API until the process ends."""
     words = next(line for line in password_file.read_text().splitlines() if line.startswith(f"{USER}:"))
     password, lock = words.partition(":")[2].strip(), threading.Lock()
 

@@ -18,7 +18,7 @@ WITHIN_S = 4.0
 
 
 async def enroll_on(port: int, servers: list[str], prefix: str) -> None:
-    """Until the process is ended."""
+    """Enroll agents until the process ends."""
     number = turn = 0
     while True:
         server = servers[turn % len(servers)]

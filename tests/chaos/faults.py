@@ -1,4 +1,4 @@
-"""What befalls the real cluster. Each fault is done, lasts, and is undone; what it needs and cannot have is said."""
+"""Faults for a real cluster. Each function causes its fault, waits, and repairs it."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from tests.chaos.stage import Machine, Stage
 
 
 @dataclass
-class Course:
-    """What a fault was, for the report. Times are seconds since 1970."""
+class FaultRecord:
+    """The record of one fault for the report. Times are seconds since 1970."""
 
     name: str
     began: float = 0.0
@@ -24,11 +24,11 @@ class Course:
     well: float = 0.0
     skipped: str = ""
     killed: list[tuple[float, set[str]]] = field(default_factory=list)
-    """When a process was killed that held lines of these agents in its memory or its kernel's."""
+    """The time of each kill, and the agents whose lines the process or its kernel held."""
     notes: list[str] = field(default_factory=list)
 
 
-Fault = Callable[[Stage, Course], None]
+Fault = Callable[[Stage, FaultRecord], None]
 
 
 def _master(stage: Stage) -> Machine:
@@ -40,39 +40,39 @@ def _worker(stage: Stage) -> Machine:
     return next(node for name, node in stage.nodes.items() if name != master)
 
 
-def _kill(stage: Stage, course: Course, node: Machine) -> None:
+def _kill(stage: Stage, course: FaultRecord, node: Machine) -> None:
     served = stage.served_by(node.name)
     course.killed.append((time.time(), served))
     node.kill()
 
 
-def kill_master(stage: Stage, course: Course) -> None:
+def kill_master(stage: Stage, course: FaultRecord) -> None:
     node = _master(stage)
     _kill(stage, course, node)
     time.sleep(12)
     node.start()
 
 
-def kill_worker(stage: Stage, course: Course) -> None:
+def kill_worker(stage: Stage, course: FaultRecord) -> None:
     node = _worker(stage)
     _kill(stage, course, node)
     time.sleep(8)
     node.start()
 
 
-def kill_engine(stage: Stage, course: Course) -> None:
+def kill_engine(stage: Stage, course: FaultRecord) -> None:
     os.kill(_master(stage).engine_pid(), signal.SIGKILL)
     time.sleep(6)
 
 
-def kill_agent(stage: Stage, course: Course) -> None:
+def kill_agent(stage: Stage, course: FaultRecord) -> None:
     agent = stage.agents["a1"]
     agent.kill()
     time.sleep(4)
     agent.start()
 
 
-def freeze_master(stage: Stage, course: Course) -> None:
+def freeze_master(stage: Stage, course: FaultRecord) -> None:
     node = _master(stage)
     node.signal(signal.SIGSTOP)
     try:
@@ -81,8 +81,8 @@ def freeze_master(stage: Stage, course: Course) -> None:
         node.signal(signal.SIGCONT)
 
 
-def cut_off_master(stage: Stage, course: Course) -> None:
-    """The master, and an agent with it, are a minority: no writes there, another master elsewhere."""
+def cut_off_master(stage: Stage, course: FaultRecord) -> None:
+    """Cut off the master and one agent. The minority must refuse writes, and the majority must elect a master."""
     node = _master(stage)
     agent = list(stage.agents.values())[list(stage.nodes).index(node.name) % len(stage.agents)]
     if agent.name not in stage.served_by(node.name):
@@ -113,16 +113,16 @@ def cut(stage: Stage, *names: str) -> Iterator[None]:
         stage.hosts.join(*names)  # type: ignore[union-attr]
 
 
-def delay(stage: Stage, course: Course) -> None:
+def delay(stage: Stage, course: FaultRecord) -> None:
     _impair(stage, course, 0.1, 0.0)
 
 
-def loss(stage: Stage, course: Course) -> None:
+def loss(stage: Stage, course: FaultRecord) -> None:
     _impair(stage, course, 0.0, 0.05)
 
 
-def _impair(stage: Stage, course: Course, delay_s: float, share: float) -> None:
-    """The master's cable: each way `delay_s`."""
+def _impair(stage: Stage, course: FaultRecord, delay_s: float, share: float) -> None:
+    """Impair the master's link; `delay_s` applies to each direction."""
     name = _master(stage).name
     course.notes.append(
         "by netem" if stage.hosts.has_netem else "the kernel has no netem: by a relay of our own"
@@ -134,7 +134,7 @@ def _impair(stage: Stage, course: Course, delay_s: float, share: float) -> None:
         stage.hosts.repair(name)  # type: ignore[union-attr]
 
 
-def flap(stage: Stage, course: Course) -> None:
+def flap(stage: Stage, course: FaultRecord) -> None:
     name, dice = _worker(stage).name, random.Random(1)
     for _ in range(5):
         stage.hosts.cable(name, is_in=False)  # type: ignore[union-attr]
@@ -143,7 +143,7 @@ def flap(stage: Stage, course: Course) -> None:
         time.sleep(dice.uniform(0.3, 2.5))
 
 
-def full_disk(stage: Stage, course: Course) -> None:
+def full_disk(stage: Stage, course: FaultRecord) -> None:
     assert stage.disk is not None
     course.notes.append("the logs of m3")
     stage.disk.fill()
@@ -153,7 +153,7 @@ def full_disk(stage: Stage, course: Course) -> None:
         stage.disk.empty()
 
 
-def skew(stage: Stage, course: Course) -> None:
+def skew(stage: Stage, course: FaultRecord) -> None:
     raise AssertionError("never done: see why_not")
 
 
@@ -181,7 +181,7 @@ _NEEDS_HOSTS = {cut_off_master, delay, loss, flap}
 
 
 def why_not(stage: Stage, name: str) -> str:
-    """Why this fault cannot be had here; empty when it can."""
+    """Return why this machine cannot cause the fault; empty when it can."""
     fault = FAULTS[name]
     if fault in _NEEDS_HOSTS and not stage.hosts.can_cut:
         return "needs network namespaces"

@@ -78,7 +78,7 @@ class Namespaces:
         return ["ip", "netns", "exec", self._switch, *words]
 
     def add(self, name: str) -> str:
-        """A host more; its address."""
+        """Add a host and return its address."""
         number = len(self._names) + 1
         address, namespace, port = f"10.77.0.{number}", self._stem + name, f"p{number}"
         self._make(namespace)
@@ -102,12 +102,12 @@ class Namespaces:
     # -- faults ---------------------------------------------------------------------------------------------------
 
     def cut_off(self, *names: str) -> None:
-        """These reach each other and nobody else; nothing is said to anybody, packets are just gone."""
+        """Cut these hosts off from all others. Packets are dropped without an error."""
         for name in names:
             must("ip", "-n", self._switch, "link", "set", self._ports[name], "master", "br1")
 
     def join(self, *names: str) -> None:
-        """These are back."""
+        """Reconnect these hosts."""
         for name in names:
             must("ip", "-n", self._switch, "link", "set", self._ports[name], "master", "br0")
 
@@ -116,7 +116,7 @@ class Namespaces:
         must("ip", "-n", self._switch, "link", "set", self._ports[name], "up" if is_in else "down")
 
     def impair(self, name: str, delay_s: float, loss: float) -> None:
-        """What goes to and from the host is late, or lost, until `repair`: by netem, or by a relay of our own."""
+        """Delay or drop the host's packets until `repair`, with netem or with our own relay."""
         port = self._ports[name]
         if self.has_netem:
             shape = ["delay", f"{delay_s * 1000:.0f}ms"] if delay_s else []
@@ -135,7 +135,7 @@ class Namespaces:
         process.stdout.readline()
 
     def repair(self, name: str) -> None:
-        """As it was before `impair`."""
+        """Undo `impair`."""
         port = self._ports[name]
         if self.has_netem:
             run(*self._in_switch("tc", "qdisc", "del", "dev", port, "root"))
@@ -148,7 +148,7 @@ class Namespaces:
         must("ip", "-n", self._switch, "link", "set", port, "master", "br0", "up")
 
     def close(self) -> None:
-        """Nothing of this run is left."""
+        """End the processes of this run and remove its namespaces."""
         for process in self._relays:
             end(process)
         for namespace in self._made:
@@ -160,7 +160,7 @@ class Namespaces:
 
 
 class Loopback:
-    """Hosts as addresses of 127.0.0.0/8: enough for what happens to processes and disks."""
+    """Hosts as addresses of 127.0.0.0/8, which is enough for faults of processes and disks."""
 
     can_cut = False
     has_netem = False
@@ -180,7 +180,7 @@ class Loopback:
 
 
 def end(process: subprocess.Popen[Any], within_s: float = 20.0) -> None:
-    """The process ends, by its id: asked first, then killed."""
+    """Ask the process to end, and kill it if it does not."""
     if process.poll() is not None:
         return
     with contextlib.suppress(ProcessLookupError):
@@ -203,7 +203,7 @@ class Disk:
         self._filler = folder / "filler"
 
     def fill(self) -> None:
-        """No byte is free."""
+        """Use up all free space."""
         with self._filler.open("wb", buffering=0) as file, contextlib.suppress(OSError):
             while file.write(b"\0" * 65536):
                 pass
@@ -212,7 +212,7 @@ class Disk:
                 pass
 
     def empty(self) -> None:
-        """What filled it is gone."""
+        """Undo `fill`."""
         self._filler.unlink(missing_ok=True)
 
     def close(self) -> None:

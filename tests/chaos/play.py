@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.chaos import report
-from tests.chaos.faults import FAULTS, Course, why_not
+from tests.chaos.faults import FAULTS, FaultRecord, why_not
 from tests.chaos.hosts import Loopback, Namespaces, why_no_namespaces
 from tests.chaos.report import Lines
 from tests.chaos.stage import Stage, archived, client_keys
@@ -22,9 +22,9 @@ QUIET_S = 3.0
 
 @dataclass
 class Verdict:
-    """What the run showed. `wrong` is empty when nothing is."""
+    """The result of a run. `wrong` is empty when all checks passed."""
 
-    courses: list[Course]
+    courses: list[FaultRecord]
     table: str = ""
     lines: Lines = field(default_factory=Lines)
     enrolled: int = 0
@@ -35,7 +35,7 @@ class Verdict:
     notes: list[str] = field(default_factory=list)
 
     def text(self) -> str:
-        """For people."""
+        """Return the printed report."""
         lines = self.lines
         return "\n".join(
             [
@@ -80,8 +80,8 @@ def play(
             stage.close()
 
 
-def _befall(stage: Stage, name: str, say: Callable[[str], None]) -> Course:
-    course = Course(name, skipped=why_not(stage, name))
+def _befall(stage: Stage, name: str, say: Callable[[str], None]) -> FaultRecord:
+    course = FaultRecord(name, skipped=why_not(stage, name))
     if course.skipped:
         say(f"{name}: skipped: {course.skipped}")
         return course
@@ -96,7 +96,7 @@ def _befall(stage: Stage, name: str, say: Callable[[str], None]) -> Course:
     return course
 
 
-def _judge(stage: Stage, traffic: Traffic, courses: list[Course], say: Callable[[str], None]) -> Verdict:
+def _judge(stage: Stage, traffic: Traffic, courses: list[FaultRecord], say: Callable[[str], None]) -> Verdict:
     traffic.stop_lines()
     say("waiting until every line has arrived")
     lines = _wait_for_lines(stage, traffic, courses)
@@ -129,8 +129,8 @@ def _judge(stage: Stage, traffic: Traffic, courses: list[Course], say: Callable[
     return verdict
 
 
-def _wait_for_lines(stage: Stage, traffic: Traffic, courses: list[Course]) -> Lines:
-    """Until nothing is missing that has no cause, or nothing more comes."""
+def _wait_for_lines(stage: Stage, traffic: Traffic, courses: list[FaultRecord]) -> Lines:
+    """Wait until a fault explains every missing line, or until no more lines arrive."""
     deadline = time.monotonic() + ARRIVED_WITHIN_S
     while True:
         seen = report.sightings(event for node in stage.nodes.values() for event in archived(node.home))
@@ -141,7 +141,7 @@ def _wait_for_lines(stage: Stage, traffic: Traffic, courses: list[Course]) -> Li
 
 
 def _lost(stage: Stage, traffic: Traffic) -> list[str]:
-    """What was acknowledged and is not there on some node, after it had time to arrive."""
+    """Return the acknowledged changes that a node still lacks after a wait."""
     deadline = time.monotonic() + ARRIVED_WITHIN_S
     while True:
         told = report.lost_acknowledgements(

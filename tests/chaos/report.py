@@ -1,4 +1,4 @@
-"""What came of it: outages by fault, lines sent, seen, doubled and lost, and whether anything acknowledged is gone. Pure."""
+"""Evaluates a chaos run: outages by fault, lost and doubled lines, and lost changes. Pure."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from datetime import datetime
 from itertools import pairwise
 from typing import Any
 
-from tests.chaos.faults import Course
+from tests.chaos.faults import FaultRecord
 
 LINE = re.compile(r"agent (\w+) line (\d+) \.$")
 KILLED_BEFORE_S, KILLED_AFTER_S = 5.0, 1.0
-"""Lines written so shortly before or after the kill of the node that had them may be lost; see docs/reliability.md."""
+"""Lines may be lost within these times before and after the kill of their node; see docs/reliability.md."""
 
 
 @dataclass
 class Lines:
-    """What became of the numbered lines. Each is (agent, number)."""
+    """The numbered lines by outcome. Each line is (agent, number)."""
 
     sent: int = 0
     seen: int = 0
@@ -42,9 +42,9 @@ def sightings(archives: Iterable[Mapping[str, Any]]) -> dict[tuple[str, int], li
 def judge_lines(
     written: Mapping[str, Sequence[float]],
     seen: Mapping[tuple[str, int], Sequence[float]],
-    courses: Sequence[Course],
+    courses: Sequence[FaultRecord],
 ) -> Lines:
-    """Every line that was written, accounted for."""
+    """Return the outcome of every written line."""
     lines = Lines()
     killed = [(at, agents) for course in courses for at, agents in course.killed]
     for agent, times in written.items():
@@ -72,10 +72,10 @@ def longest_gap(moments: Iterable[float], since: float, until: float) -> float:
 
 
 def two_masters(claims: Sequence[tuple[float, float, str]]) -> list[str]:
-    """Where one node said that it is the master while another one's claims stand before and after that moment.
+    """Return the moments at which two nodes claimed to be the master.
 
-    A node that was the master, lost it and got it again in between has another term: then the other's claims lie between
-    its own only when both are far apart, which an election takes at least (TAKE_AFTER_S).
+    A claim conflicts when another node claimed the role shortly before and after it. Claims that lie an election
+    apart (TAKE_AFTER_S) may belong to different terms.
     """
     found = []
     by_node: dict[str, list[tuple[float, float]]] = defaultdict(list)
@@ -95,7 +95,7 @@ def two_masters(claims: Sequence[tuple[float, float, str]]) -> list[str]:
 
 
 def rows(
-    courses: Sequence[Course],
+    courses: Sequence[FaultRecord],
     claims: Sequence[tuple[float, float, str]],
     enrolled: Sequence[float],
     groups: Sequence[float],
@@ -130,7 +130,7 @@ def rows(
 
 
 def failed_attempts(
-    courses: Sequence[Course],
+    courses: Sequence[FaultRecord],
     enrollments: Sequence[Mapping[str, Any]],
     refused: Sequence[tuple[float, str]],
     calls: Sequence[Mapping[str, Any]],
@@ -193,7 +193,7 @@ def lost_acknowledgements(
     known_groups: Mapping[str, set[str]],
     memberships: Mapping[str, Mapping[str, Sequence[str]]],
 ) -> list[str]:
-    """What was acknowledged and is not on every node. The last three are told by each node."""
+    """Return the acknowledged changes that a node lacks. The last three arguments hold each node's data."""
     told = []
     names: dict[str, str] = {}
     for one in enrolled:

@@ -26,7 +26,7 @@ MAX_WAITING = 20_000
 
 
 def make_plain(name: str) -> None:
-    """What leaves this interface are whole frames with their checksums, as a relay can carry them."""
+    """Make the interface send complete frames with checksums, so that a relay can forward them."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         for command in SWITCHES.values():
             value = ctypes.create_string_buffer(struct.pack("II", command, 0))

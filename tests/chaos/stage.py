@@ -57,7 +57,7 @@ class Machine:
         os.kill(self.pid, number)
 
     def kill(self) -> None:
-        """As kill -9."""
+        """Send SIGKILL."""
         assert self.process is not None
         self.process.kill()
         self.process.wait(10)
@@ -75,7 +75,7 @@ class Machine:
 
 @dataclass
 class Stage:
-    """All of it. `agents` follow a log each, at `lines(name)`."""
+    """The nodes and agents of a run. Each agent follows the log at `lines(name)`."""
 
     folder: Path
     hosts: Hosts
@@ -86,7 +86,7 @@ class Stage:
     why_no_disk: str = ""
 
     def build(self) -> None:
-        """Homes are laid out; nothing runs yet."""
+        """Create the home folders without starting a process."""
         addresses = {name: self.hosts.add(name) for name in NODES}
         ports = [1516, 1517, 1514, 1515, 55000]
         if isinstance(self.hosts, Loopback):
@@ -153,7 +153,7 @@ class Stage:
             return None
 
     def master(self) -> str | None:
-        """Who is master as all nodes say; None while they do not agree."""
+        """Return the master; None while the nodes disagree."""
         rows = [self.try_ask(name, "nodes", names=[]) for name in self.nodes if self.nodes[name].is_up()]
         told = {
             next((row["name"] for row in row_set if row["type"] == "master"), None)
@@ -171,7 +171,7 @@ class Stage:
         return set()
 
     def what_is_unwell(self) -> list[str]:
-        """What is not as it is in a sound cluster."""
+        """Return the differences from a healthy cluster."""
         told = []
         for name, node in self.nodes.items():
             status = self.try_ask(name, "status") if node.is_up() else None
@@ -188,7 +188,7 @@ class Stage:
         return told
 
     def until(self, condition: Callable[[], Any], within_s: float, what: str) -> Any:
-        """The first true value of `condition`; `Unwell` after so long."""
+        """Return the first true value of `condition`; raises `Unwell` after the timeout."""
         deadline = time.monotonic() + within_s
         while not (value := condition()):
             if time.monotonic() > deadline:
@@ -199,7 +199,7 @@ class Stage:
         return value
 
     def until_well(self, within_s: float, what: str) -> None:
-        """The cluster is sound, twice in a row."""
+        """Wait until two checks in a row find the cluster healthy."""
         for _ in range(2):
             last: list[str] = []
 
@@ -215,7 +215,7 @@ class Stage:
     # -- life -------------------------------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Nodes, then agents; all are well when this returns."""
+        """Start the nodes, then the agents, and wait until all are healthy."""
         for node in self.nodes.values():
             node.start()
         self.until(self.master, 120, "a master at the start")
@@ -225,7 +225,7 @@ class Stage:
         self.until_well(120, "all well at the start")
 
     def close(self) -> None:
-        """Everything has ended and nothing is left but the folder."""
+        """End all processes; only the folder remains."""
         machines = (*self.agents.values(), *self.nodes.values())
         for machine in machines:
             if machine.is_up():
@@ -243,7 +243,7 @@ class Stage:
 
 
 def end_engine(node: Machine) -> None:
-    """An engine that outlived its node; it is ours only when it runs with this home's configuration."""
+    """End an engine that outlived its node, but only if it runs with this home's configuration."""
     try:
         pid = node.engine_pid()
         is_ours = os.fsencode(str(node.home)) in Path(f"/proc/{pid}/cmdline").read_bytes()

@@ -1,9 +1,9 @@
-"""The judge of a chaos run: it finds what is lost, doubled, or claimed twice."""
+"""The report of a chaos run finds lost lines, doubled lines and two masters."""
 
 from __future__ import annotations
 
 from tests.chaos import report
-from tests.chaos.faults import Course
+from tests.chaos.faults import FaultRecord
 
 
 def seen(agent: str, number: int, second: int) -> dict[str, str]:
@@ -19,7 +19,7 @@ AT = 1795571484.0
 
 def test_every_line_is_accounted_for() -> None:
     written = {"a1": [AT, AT + 1, AT + 2, AT + 9], "a2": [AT + 2]}
-    course = Course("kill", killed=[(AT + 3, {"a1"})])
+    course = FaultRecord("kill", killed=[(AT + 3, {"a1"})])
     sightings = report.sightings([seen("a1", 0, 24), seen("a1", 0, 25), {"full_log": "another"}])
     lines = report.judge_lines(written, sightings, [course])
     assert (lines.sent, lines.seen, lines.doubled) == (5, 1, 1)
@@ -61,7 +61,7 @@ def test_what_was_acknowledged_is_on_every_node() -> None:
 
 
 def test_the_table_has_a_row_for_each_fault_that_was_done() -> None:
-    courses = [Course("kill", began=10.0, ended=20.0, well=22.0), Course("skew", skipped="no way")]
+    courses = [FaultRecord("kill", began=10.0, ended=20.0, well=22.0), FaultRecord("skew", skipped="no way")]
     table = report.rows(
         courses, [(9.0, 9.5, "m1"), (15.0, 15.5, "m2")], [12.0], [], {"a": [11.0]}, report.Lines(),
         {"read": [16.0], "write": []},

@@ -1,4 +1,4 @@
-"""What goes on while faults come and go: numbered lines, enrollments, changes of groups, and somebody who watches the master."""
+"""The load during a chaos run: numbered lines, enrollments, changes of groups, and queries for the master."""
 
 from __future__ import annotations
 
@@ -31,12 +31,12 @@ class Traffic:
     """Agent -> when its line 0, 1, 2 ... was written."""
     enrollments: list[dict[str, Any]] = field(default_factory=list)
     calls: list[dict[str, Any]] = field(default_factory=list)
-    """What came of each call of the API."""
+    """The outcome of each API call."""
     claims: list[tuple[float, float, str]] = field(default_factory=list)
     """(asked, answered, node): the node said that it is the master."""
     groups: dict[str, float] = field(default_factory=dict)
     groups_of_api: dict[str, float] = field(default_factory=dict)
-    """Those that the API acknowledged."""
+    """The groups that the API acknowledged."""
     assigned: dict[tuple[str, str], float] = field(default_factory=dict)
     refused: list[tuple[float, str]] = field(default_factory=list)
     failures: list[str] = field(default_factory=list)
@@ -107,7 +107,7 @@ class Traffic:
                 self.groups_of_api[told[-1]["group"]] = told[-1]["ended"]
 
     def enrolled(self) -> list[dict[str, Any]]:
-        """Those that were acknowledged."""
+        """Return the acknowledged enrollments."""
         return [told for told in list(self.enrollments) if "id" in told]
 
     # -- the master -----------------------------------------------------------------------------------------------------

@@ -1,4 +1,4 @@
-"""Runs in the environment of wazuh-api-client: what that program's agents module does, in its own words.
+"""Makes the calls of wazuh-api-client's agents module, in that program's environment.
 
 usage: async_client.py URL PASSWORD ACTIVE_AGENT
 """
@@ -32,7 +32,7 @@ async def _until_reconnected(agents: Any, identity: str) -> None:
 
 
 async def work(url: str, password: str, active: str) -> dict[str, Any]:
-    """What it got, by call."""
+    """Return the result of each call."""
     found: dict[str, Any] = {}
     async with AsyncWazuhClient(url, "4.14.7", "wazuh", password, verify=False) as client:
         agents = AgentsManager(client)

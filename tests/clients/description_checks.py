@@ -1,4 +1,4 @@
-"""A check of our own for schemathesis, which loads this file: what the description calls well formed, the API takes."""
+"""A check that schemathesis loads: the API accepts every request that its description allows."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import schemathesis
 
 @schemathesis.check
 def form_is_as_described(ctx, response, case):
-    """An error of form has no number, whereas one of substance does (`error`): only the latter may meet valid data."""
+    """Valid data may get an error with a number (`error`), but never a syntax error, which has no number."""
     is_valid = case.meta is not None and case.meta.generation.mode.is_positive
     if is_valid and response.status_code == 400:
         assert "error" in response.json(), f"valid by the description, refused: {response.text[:300]}"

@@ -15,7 +15,7 @@ from wazuh_api_kit.wazuh_api_connection import WazuhApiConnection  # type: ignor
 
 
 def work(url: str, password: str, active: str) -> dict[str, Any]:
-    """What it got, by call."""
+    """Return the result of each call."""
     found: dict[str, Any] = {}
     for is_old in (False, True):
         connection = WazuhApiConnection(url, "wazuh", password, wazuh_api_insecure=True, legacy_auth=is_old)

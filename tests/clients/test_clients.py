@@ -43,7 +43,7 @@ class Lab:
             return False
 
     def run(self, python: str, program: str) -> dict[str, Any]:
-        """What the program prints, as values. The agent may be on its way back from a restart before."""
+        """Return the program's decoded output. The agent may still be reconnecting after an earlier restart."""
         self.nodes.wait(self._answers, what="the agent answers")
         words = [python, str(HERE / program), self.url, self.password, self.agent]
         certificate = self.nodes["m1"].home / "api/configuration/ssl/server.crt"
@@ -115,7 +115,7 @@ def test_wazuh_api_kit(lab: Lab) -> None:
 
 
 def test_wazuhtester(lab: Lab) -> None:
-    """The published tester speaks to the socket of the log test; a rule uploaded through the API is what it meets."""
+    """The published tester uses the log test's socket and sees a rule that was uploaded through the API."""
     rule = (
         b'<group name="lab,"><rule id="100700" level="6"><if_sid>200103</if_sid><match>labuser</match>'
         b"<description>seen</description></rule></group>"

@@ -64,7 +64,7 @@ class AgentSide(asyncio.Protocol):
         self.end.write(encode_frame(sealed))
 
     async def receive(self, within_s: float) -> bytes | None:
-        """The next message; None at the end of the connection, or after so long."""
+        """Return the next message; None at the end of the connection or after `within_s`."""
         try:
             async with asyncio.timeout(within_s):
                 while not self.inbox:

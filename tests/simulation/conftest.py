@@ -1,4 +1,4 @@
-"""Simulated worlds end with work in the middle, and tell of thousands of faults: their log is of no use in a report."""
+"""Silences the log of simulated worlds, because it holds thousands of expected faults."""
 
 from __future__ import annotations
 

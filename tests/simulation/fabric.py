@@ -8,7 +8,7 @@ may be carried out long after its writer gave up. Requests of one node arrive in
     network.lossy(0.2)                     so many requests, and as many answers, are lost
     network.slow(1.5)                      up to so many seconds each way
 
-What watches deliver comes late, in order; after a split the full set comes anew, as the real link does it.
+Watches deliver late and in order. After a split they deliver all entries again, as the real link does.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ class SimHub:
         self.stale_until = -1.0
         self.on_write: Callable[[str, str, str, bytes | None], None] = lambda node, table, key, value: None
 
-    # -- who is reached -------------------------------------------------------------------------------------------
+    # -- reachability ---------------------------------------------------------------------------------------------
 
     def members_of(self, node: str) -> list[str]:
         return [member for member in self.members if member in self.up and self.network.reaches(node, member)]
@@ -102,7 +102,7 @@ class SimHub:
         return len(self.members_of(node)) * 2 > len(self.members)
 
     def changed(self) -> None:
-        """The network or the members changed: who lost the majority begins anew when it is back."""
+        """Apply a change of the network or the members. A node restarts its watches when it regains the majority."""
         leader_alone = self.leader not in self.up or not self.has_majority(self.leader)
         if leader_alone:
             if self.leader in self.up:
@@ -133,7 +133,7 @@ class SimHub:
             self.written(name, key)
 
     def stale_entry(self, node: str, name: str, key: str) -> tuple[bool, BucketEntry | None]:
-        """(True, what the leader that does not know better has) for a node on its side."""
+        """Return (True, the old entry) for a node that still reads from a disconnected leader."""
         if (
             self.loop.time() < self.stale_until
             and self.stale_leader in self.up
@@ -460,7 +460,7 @@ class SimBucket:
 
 
 class _Watch:
-    """How far one watch sees."""
+    """The position of one watch in its table's log."""
 
     def __init__(self, link: SimLink, name: str, table: _Table) -> None:
         self._link = link

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Fault:
-    """One fault, in words and deeds."""
+    """One fault with its description."""
 
     text: str
     begin: Callable[[], None]
@@ -49,7 +49,7 @@ def lose_host(world: World) -> Fault:
 
 
 def kill_in_step(world: World) -> Fault:
-    """Dies in the middle of what it does, after so many steps."""
+    """Kill a node after a random number of steps."""
     chosen: list[str] = []
 
     def begin() -> None:

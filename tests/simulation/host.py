@@ -60,14 +60,14 @@ class Makers:
     """"module:name" -> value, for the length of a run."""
 
 
-class Door(AgentServer):
+class SocketlessServer(AgentServer):
     """The agents' server without its socket: connections are handed in."""
 
     async def _listen(self) -> None:
         self.listening.set()
 
 
-class Swallow:
+class EventCounter:
     """Events are counted and nothing else."""
 
     def __init__(self) -> None:
@@ -107,7 +107,7 @@ class SimNode:
             joined_at=clock.now().timestamp(), is_member=kind == "master",
         )  # fmt: skip
         self.presence = Presence(self.link, clock, node_info)
-        self.events = Swallow()
+        self.events = EventCounter()
         self.coordinator = makers.coordinator(
             self.link, self.presence, self.registry, self.status_table, self.shared, restricted_nodes, master=None,
             guesses_groups=bool(config.internal.remoted_guess_agent_group),
@@ -116,7 +116,7 @@ class SimNode:
             keys=self.registry, bundles=self.shared, statuses=self.status_table, cluster=self.coordinator, events=self.events,
             clock=clock, entropy=entropy, counter_file=self.home.sender_counter,
         )  # fmt: skip
-        self.agents = self.coordinator.agents = Door(config.remotes[0], config.internal, deps)
+        self.agents = self.coordinator.agents = SocketlessServer(config.remotes[0], config.internal, deps)
         self.admission = Admission(
             self.agents, root, MARKS, clock, outputs_work=lambda: True, engine_works=lambda: True,
             publish=lambda reason: self.presence.change(closed=reason),

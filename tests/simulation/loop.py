@@ -63,10 +63,12 @@ class SimLoop(asyncio.AbstractEventLoop):
         self.on_death: Callable[[Owner], None] = lambda owner: None
         self.world = Owner("world")
         self._tasks: list[asyncio.Task[Any]] = []
-        """Kept to the end of the run: what is collected earlier would run its `finally` although its owner is dead."""
+        """Tasks are kept until the run ends, because a collected task would run its `finally` after its owner's
+        death.
+        """
         self._is_over = False
 
-    # -- what asyncio asks of a loop ------------------------------------------------------------------------------
+    # -- the interface of an asyncio loop -------------------------------------------------------------------------
 
     def time(self) -> float:
         return self._now
@@ -151,7 +153,7 @@ class SimLoop(asyncio.AbstractEventLoop):
             self._ready.remove(owner)
 
     def thaw(self, owner: Owner) -> None:
-        """It goes on with all that came meanwhile."""
+        """Let a frozen owner continue with its queued work."""
         owner.is_frozen = False
         if owner.queue and owner not in self._ready:
             self._ready.append(owner)
@@ -188,7 +190,7 @@ class SimLoop(asyncio.AbstractEventLoop):
             asyncio.events._set_running_loop(before)
 
     def _bury(self) -> None:
-        """Ends what is left, while this loop still stands for it: nothing of one world reaches into the next."""
+        """Close the remaining tasks on this loop, so that one world cannot affect the next."""
         self._is_over = True
         for task in self._tasks:
             if not task.done():

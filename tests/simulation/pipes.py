@@ -51,7 +51,7 @@ class End(asyncio.Transport):
         self._held: list[bytes | None] = []
         self._watch_peer()
 
-    # -- what protocols ask ---------------------------------------------------------------------------------------
+    # -- the interface of a transport -----------------------------------------------------------------------------
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
         return ("10.1.0.1", 40000) if name == "peername" else default
@@ -102,7 +102,7 @@ class End(asyncio.Transport):
             self._in_kernel(self._wire.network.delay_s(), self._push)
 
     def _push(self) -> None:
-        """The kernel's turn: what waits goes over when the network lets it."""
+        """Deliver the queued bytes when the network allows it."""
         if not self._out:
             return
         loop, network = self._wire.loop, self._wire.network

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 def step(world: World) -> Any:
-    """One deed, drawn."""
+    """Return a random action."""
     deed = world.random.choices(
         (make_group, assign, unassign, drop_group, step_down, promote, drain, undrain),
         (6, 10, 3, 1, 1, 1, 1, 1),

@@ -37,7 +37,7 @@ class ApiClient:
         self.token = done.json()["data"]["token"]
 
     def ask(self, method: str, path: str, *, expect: int = 200, **more: Any) -> Any:
-        """The values of an answer, or its text where it is none of JSON; `more` is what `answer` takes."""
+        """Return the decoded answer, or its text if it is not JSON. `more` is passed to `answer`."""
         done = self.answer(method, path, expect, **more)
         assert done.status_code == expect, (method, path, done.status_code, done.text[:2000])
         return _values(done)
@@ -54,9 +54,9 @@ class ApiClient:
         if_match: str = "",
         **query: Any,
     ) -> httpx.Response:
-        """The answer, whatever its status is.
+        """Return the response with any status.
 
-        While the cluster elects a leader the API says that one should ask again: that is done, unless `expect` says so.
+        The call is repeated during an election, unless `expect` names the status of that refusal.
         """
         headers = {"Authorization": f"Bearer {self.token}"}
         if content is not None:

@@ -95,7 +95,7 @@ class PlayedGroups:
 
 @dataclass
 class PlayedCluster:
-    """The nodes as a test wants them; what was done is kept in `done`."""
+    """Nodes with prepared answers; `done` records the commands."""
 
     name: str = "node01"
     host_name: str = "mgr-a"
@@ -114,11 +114,11 @@ class PlayedCluster:
     done: list[tuple[str, dict[str, Any], str]] = field(default_factory=list)
     files: dict[str, bytes | None] = field(default_factory=dict)
     wanted: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    """What each changed file had to hold."""
+    """The precondition of each changed file."""
     notes: list[tuple[str, str, str]] = field(default_factory=list)
     faults: list[Fault] = field(default_factory=list)
     held: dict[str, list[bytes]] = field(default_factory=dict)
-    """What files hold and held, the newest first."""
+    """The versions of each file, the newest first."""
     replies: list[dict[str, Any]] = field(default_factory=list)
     tried: list[tuple[str, bytes, Sequence[Mapping[str, Any]]]] = field(default_factory=list)
 
@@ -209,7 +209,7 @@ def no_alerts(asked: FindAlerts | CountAlerts) -> FoundAlerts | CountedAlerts:
 
 @dataclass
 class PlayedAlerts:
-    """What nodes answer about their alerts: the same function for both kinds of questions."""
+    """Prepared answers about alerts; one function answers both kinds of questions."""
 
     answer: Callable[[str, Any], Any] = lambda node, asked: no_alerts(asked)
     asked: list[tuple[str, Any]] = field(default_factory=list)
@@ -224,7 +224,7 @@ class PlayedAlerts:
 
 @dataclass
 class ApiNode:
-    """One node's API and what it stands on."""
+    """One node's API and its dependencies."""
 
     application: Application
     store: SecurityStore
@@ -313,7 +313,7 @@ class ApiNode:
         role = await self.call("POST", "/security/roles", body={"name": f"{name}-role"})
         number, role_number = user["data"]["affected_items"][0]["id"], role["data"]["affected_items"][0]["id"]
         for place, given in enumerate(policies):
-            # A resource that nothing is: a policy that says the same as another one is refused.
+            # A unique dummy resource, because the API refuses a policy that equals another one.
             policy = {**given, "resources": [*given["resources"], f"list:file:of-{name}-{place}"]}
             made = await self.call(
                 "POST", "/security/policies", body={"name": f"{name}-{place}", "policy": policy}

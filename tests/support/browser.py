@@ -44,7 +44,7 @@ def visitor(
     theme: str = "light",
     width: int = 1400,
 ) -> Iterator[Page]:
-    """A page of somebody who is logged in as the first administrator. What the page's scripts complain of fails the test."""
+    """Yield a page on which the first administrator is logged in. A script error fails the test."""
     deps = chromium.new_context(
         ignore_https_errors=True,
         locale=language,
@@ -71,7 +71,7 @@ def visitor(
 
 
 def barriers(page: Page) -> list[str]:
-    """What keeps people from using the page (WCAG 2.2 A and AA, as axe-core finds it)."""
+    """Return the violations of WCAG 2.2 A and AA that axe-core finds."""
     options = {"runOnly": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa"]}
     found = Axe().run(page, options=options).response["violations"]
     return [

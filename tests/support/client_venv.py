@@ -24,7 +24,7 @@ def client_python(*packages: str, least: tuple[int, int] = (3, 11)) -> str:
     base = _base(least)
     name = hashlib.sha256(" ".join([*packages, base]).encode()).hexdigest()[:16]
     CACHE.mkdir(parents=True, exist_ok=True)
-    with (CACHE / f"{name}.lock").open("w") as lock:  # another run of the tests may be at it
+    with (CACHE / f"{name}.lock").open("w") as lock:  # another test run may be installing it
         fcntl.flock(lock, fcntl.LOCK_EX)
         return str(_made(CACHE / name, base, packages))
 

@@ -53,7 +53,7 @@ class FakeClock:
 
 
 async def _settle() -> None:
-    """Others run, until nothing is left to do or they had many turns: what comes through sockets takes some."""
+    """Let other tasks run until they are idle, for a bounded number of turns. Socket data needs several turns."""
     loop = asyncio.get_running_loop()
     for _ in range(50):
         await asyncio.sleep(0)

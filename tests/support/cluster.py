@@ -29,8 +29,7 @@ from tests.support.wait import MAX_PAUSE_S, passes
 
 KEY = "0123456789abcdef0123456789abcdef"
 FORM = os.environ.get("GARRISON_TEST_OPTIONS", "")
-"""Internal options of all nodes, such as `garrison.acceptors=2 garrison.analyzers=1`: so that a whole run of tests can be
-made with nodes of another form."""
+"""Internal options for all nodes of a test run, such as `garrison.acceptors=2 garrison.analyzers=1`."""
 GARRISON = (sys.executable, "-m", "garrison.cli.main")
 ANSWER_WITHIN_S = 60.0
 ENDS_WITHIN_S = 90.0
@@ -44,7 +43,7 @@ PASSING = (
     "is not the master any more",
     "Error sending request: node",
 )
-"""What tools say while members elect a leader, or a node has no time."""
+"""Messages of temporary failures: members elect a leader, or a node is busy."""
 
 
 @dataclass
@@ -56,7 +55,7 @@ class NodeProcess:
     home: Path
     process: subprocess.Popen[bytes] | Forked | None = None
     program: tuple[str, ...] = GARRISON
-    """What runs the node: `garrison`, or a double of it."""
+    """The node's command: `garrison` or a test double."""
 
     def start(self) -> None:
         """Runs the node; it is not ready yet when this returns."""
@@ -99,7 +98,7 @@ class NodeProcess:
             raise AssertionError(f"{self.name} did not end:\n{self.log()[-3000:]}") from None
 
     def log(self) -> str:
-        """What the node said so far."""
+        """Return the node's log."""
         path = self.home / "terminal.log"
         return path.read_text(errors="replace") if path.exists() else ""
 
@@ -142,7 +141,7 @@ class Cluster:
         with (home / "etc/local_internal_options.conf").open("a") as file:
             file.writelines(f"{name}={value}\n" for name, value in self.options.items())
         if self.api_port != "off":
-            # A test asks again and again until what it waits for is there.
+            # Tests poll the API, so they would reach the rate limit.
             with (home / "api/configuration/api.yaml").open("a") as file:
                 file.write("access:\n  max_request_per_minute: 0\n")
         node = self.nodes[name] = NodeProcess(name, address, home)
@@ -170,9 +169,9 @@ class Cluster:
         return ask(self.nodes[name].home, command, arguments, timeout_s=ANSWER_WITHIN_S)
 
     def change(self, name: str, command: str, arguments: dict[str, Any]) -> Any:
-        """As `ask`, for what the engine must take: asked again while its members elect a leader.
+        """Send a command that writes to the engine, and repeat it during an election.
 
-        None when a change whose answer was lost turns out to have been carried out: asked again it is refused.
+        Return None when the first answer was lost and the repeated command shows that the change was made.
         """
         was_lost = False
 
@@ -191,7 +190,7 @@ class Cluster:
         return self.wait(answer, what=f"{command} {arguments} at {name}")[0]
 
     def garrison(self, name: str, *words: str) -> subprocess.CompletedProcess[str]:
-        """`garrison WORDS` with this node's home; given again while it is refused for what passes by itself."""
+        """Run `garrison WORDS` with this node's home, and repeat it after a temporary failure."""
         deadline = time.monotonic() + ANSWER_WITHIN_S
         while True:
             done = self.try_garrison(name, *words)
@@ -201,11 +200,11 @@ class Cluster:
             time.sleep(MAX_PAUSE_S)
 
     def try_garrison(self, name: str, *words: str) -> subprocess.CompletedProcess[str]:
-        """The same, given once."""
+        """Run `garrison WORDS` once."""
         return run_garrison(words, {"GARRISON_HOME": str(self.nodes[name].home)})
 
     def promote(self, name: str) -> None:
-        """`name` is the master afterwards, as all nodes that run say."""
+        """Make `name` the master, and wait until all running nodes agree."""
 
         def is_master() -> bool:
             found = self.master()
@@ -226,11 +225,11 @@ class Cluster:
         )  # fmt: skip
 
     def master(self) -> str | None:
-        """Who holds the lease, as all nodes that run say; None until they agree and each of them sees all others."""
+        """Return the master; None until all running nodes agree and see each other."""
         return self.master_of(self.nodes)
 
     def master_of(self, names: Iterable[str]) -> str | None:
-        """The same, as these nodes say."""
+        """Return the master on which these nodes agree."""
         seen: dict[str, dict[str, str]] = {}
         for name in names:
             node = self.nodes[name]
@@ -249,9 +248,9 @@ class Cluster:
         return found.pop() if len(found) == 1 else None
 
     def wait(self, condition: Callable[[], Any], within_s: float = 60.0, what: str = "") -> Any:
-        """The first true value of `condition`; fails with the nodes' last words after `within_s`.
+        """Return the first true value of `condition`; after `within_s`, fail with the end of each log.
 
-        What passes by itself, as `wait.passes` has it, makes it not true yet.
+        A temporary failure (`wait.passes`) counts as false.
         """
         deadline, pause_s = time.monotonic() + within_s, 0.02
         while True:

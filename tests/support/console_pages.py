@@ -65,14 +65,14 @@ class Lab:
         return text.decode()
 
     async def post(self, path: str, **form: str) -> str:
-        """Sends a form as its page would; where the browser is sent then."""
+        """Submit a form and return the target of the redirect."""
         session = next(iter(self.console.sessions._all.values()), None)
         response = await self.ask("POST", path, {"proof": session.proof if session else "", **form})
         assert response.status == 303, (response.status, response.body.content)
         return dict(response.headers)["Location"]
 
     async def log_in(self, user: str = "wazuh", password: str = "") -> str:
-        """Where the browser is sent then."""
+        """Log in and return the target of the redirect."""
         return await self.post("/login", user=user, password=password or self.node.words[user])
 
 

@@ -1,4 +1,4 @@
-"""What a piece of work costs, on a machine that does other things, too."""
+"""Measures CPU time on a busy machine."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ TRIES = 5
 
 
 def cost_s(work: Callable[[], object], below_s: float) -> float:
-    """Seconds of a core that `work` takes: the least of some tries, for neighbors crowd caches and memory.
+    """Return the lowest CPU seconds of several runs of `work`, because other processes disturb the caches.
 
-    One try is enough when it stays below `below_s`.
+    One run is enough when it stays below `below_s`.
     """
     least = float("inf")
     for _ in range(TRIES):

@@ -42,7 +42,7 @@ def asked_series() -> set[tuple[str, str]]:
 
 
 def given_series(text: str) -> set[tuple[str, str]]:
-    """The same of what `/metrics` answered."""
+    """Return the (series, label) pairs in an answer of `/metrics`."""
     found = set()
     for name, labels in re.findall(r"^(garrison_\w+)(?:\{(.*)\})? \S+$", text, re.MULTILINE):
         found |= {(name, ""), *((name, label) for label in re.findall(r'(\w+)="', labels))}

@@ -1,7 +1,7 @@
-"""Real engines for tests: a member or three on loopback, each in its own folder, ended with the test.
+"""Real engines for tests: one or three members on loopback, each in its own folder.
 
-Of several members a table may have no leader for ten seconds, after a start or a loss above all: what is asked of them then
-belongs into `until`. One alone elects nobody; it may only be slow, which `engines` allows for.
+With several members, a table may lack a leader for ten seconds after a start or a loss. Wrap such calls in `until`.
+A single member holds no election, and `engines` gives it a longer timeout.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ LONE_ANSWER_WITHIN_S = 30.0
 
 @dataclass
 class Member:
-    """One engine and its way to be ended and started again."""
+    """One engine member that a test can stop and start."""
 
     settings: EngineSettings
     files: IdentityFiles

@@ -3,8 +3,8 @@
     done = run_garrison(["cluster", "status"], {"GARRISON_HOME": str(home)})     # as subprocess.run with text
     node = Forked(["node", "--home", str(home)], out=log, err=log)               # as subprocess.Popen
 
-All are forked from a server that has imported the modules once. What a start is like without it, `tests/cli`, the demo
-and the benchmarks show.
+All are forked from a server that has imported the modules once. `tests/cli`, the demo and the benchmarks
+cover the normal start.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _SERVER.set_forkserver_preload(
 
 
 def _live(words: list[str], out: str, err: str, deps: dict[str, str]) -> None:
-    """What the new process does."""
+    """Run the command in the new process."""
     os.setsid()
     for number, path in ((1, out), (2, err)):
         file = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
@@ -78,7 +78,7 @@ class Forked:
 def run_garrison(
     words: Sequence[str], env: Mapping[str, str] | None = None, timeout: float = 120.0
 ) -> subprocess.CompletedProcess[str]:
-    """How `garrison WORDS` ended and what it said."""
+    """Return the exit status and the output of `garrison WORDS`."""
     with tempfile.TemporaryDirectory(prefix="garrison-said-") as folder:
         out, err = Path(folder, "out"), Path(folder, "err")
         process = Forked(words, out=out, err=err, env=env)

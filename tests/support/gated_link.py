@@ -1,4 +1,4 @@
-"""The link of a node with an issued identity in a test: it asks a real gate, through memory instead of an engine."""
+"""The link of a restricted node in a test. It calls a real gateway in memory, without an engine."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ T = TypeVar("T")
 
 
 class GatedLink:
-    """What `garrison.fabric.gateway.client.GateLink` is to an engine."""
+    """The in-memory counterpart of the link in `garrison.fabric.gateway.client`."""
 
     def __init__(self, hub: Hub, node_name: str, gateway: Gateway) -> None:
         self.node_name = node_name

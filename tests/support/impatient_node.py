@@ -1,4 +1,4 @@
-"""`garrison` for tests of balancing: a minute after an election is some seconds here. Otherwise as users run it."""
+"""`garrison` for tests of balancing: it waits seconds instead of a minute after an election."""
 
 from __future__ import annotations
 

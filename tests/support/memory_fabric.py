@@ -42,8 +42,8 @@ from garrison.ground.errors import Conflict, EngineAway, FabricError, KeyTaken, 
 from garrison.ground.tasks import Stop, start
 
 
-class _Bell:
-    """Wakes everybody who waits for something to have changed."""
+class _Wakeup:
+    """Wakes all tasks that wait for a change."""
 
     def __init__(self) -> None:
         self._event = asyncio.Event()
@@ -58,7 +58,7 @@ class _Bell:
 
 @dataclass
 class _Table:
-    """What one bucket holds. `log` keeps all changes, so that a watcher can follow by position."""
+    """The entries of one bucket. `log` keeps all changes, so that a watcher can follow by position."""
 
     ttl_s: float | None
     entries: dict[str, BucketEntry] = field(default_factory=dict)
@@ -89,7 +89,7 @@ class Hub:
 
     def __init__(self, clock: Clock | None = None) -> None:
         self.clock: Clock = clock or SystemClock()
-        self.bell = _Bell()
+        self.bell = _Wakeup()
         self.tables: dict[str, _Table] = {}
         self.file_stores: dict[str, dict[str, bytes]] = {}
         self.inboxes: list[_Inbox] = []
@@ -143,7 +143,7 @@ class Hub:
         return self._nodes.get(node_name)
 
     def expire(self) -> None:
-        """Removes what ran out of time."""
+        """Remove the expired entries."""
         now = self.clock.monotonic()
         rang = False
         for table in self.tables.values():
@@ -185,7 +185,7 @@ def _watched(table: _Table) -> list[BucketEntry]:
 
 
 def check_together(writes: Sequence[BucketWrite], entries: Mapping[str, BucketEntry]) -> None:
-    """`Conflict` when some of `writes` do not find what they must; `FabricError` for what no engine takes."""
+    """Raise `Conflict` for a failed precondition, and `FabricError` for writes that a real engine refuses."""
     keys = {write.key for write in writes}
     if len(keys) < len(writes) or not 0 < len(writes) <= MAX_TOGETHER:
         raise FabricError(f"{len(writes)} keys cannot be written together")

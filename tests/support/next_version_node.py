@@ -1,6 +1,6 @@
-"""`garrison` of a later version, for tests of mixed clusters: it speaks `NODE_PROTOCOL` so much higher as it is told.
+"""`garrison` with a higher `NODE_PROTOCOL`, for tests of mixed clusters.
 
-What a later version adds, it adds here as well: members in cards and reports that this version has never heard of.
+Like a real later version, it adds unknown fields to node entries and reports.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _encode_node_info = presence.encode_node_info
 
 
 def encode_node_info(node_info: presence.NodeInfo) -> bytes:
-    """The card with a member of the future."""
+    """Encode the node's entry with an unknown field."""
     values = json.loads(_encode_node_info(node_info))
     return json.dumps({**values, "of_the_future": [1, {"deep": None}]}).encode()
 

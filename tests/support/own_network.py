@@ -8,7 +8,7 @@ _WORDS = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"
 
 
 def own_network() -> list[str]:
-    """The words to set before the command; none where that is not allowed."""
+    """Return the command prefix that creates the namespace; empty where namespaces are not allowed."""
     try:
         done = subprocess.run([*_WORDS, "true"], capture_output=True, timeout=60, check=False)
     except OSError:

@@ -1,6 +1,6 @@
-"""The pattern languages as the specification tells them, slow and plain: what the product is held against.
+"""A slow and simple implementation of the pattern languages. Tests compare the product with it.
 
-Shares nothing with the product. Source: spec/analysis-1-decoding.md 3.1 (OS_Match), 3.2 and 3.3 (OS_Regex).
+It shares no code with the product. Source: spec/analysis-1-decoding.md 3.1 (OS_Match), 3.2 and 3.3 (OS_Regex).
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ from tests.support.console_pages import Lab
 
 @dataclass
 class PlayedApi:
-    """See above."""
+    """Returns the prepared answers and records the calls."""
 
     real: AskApi
     answers: dict[str, Any] = field(default_factory=dict)

@@ -13,12 +13,12 @@ _CANDIDATES = iter(random.SystemRandom().sample(range(12_000, 32_000), 20_000))
 
 
 def free_port() -> int:
-    """A port that nobody has at any address, for TCP and UDP."""
+    """Return a port that is free on all addresses, for TCP and UDP."""
     return next(port for port in _CANDIDATES if _is_free(port))
 
 
 def free_ports(count: int) -> list[int]:
-    """So many, all different."""
+    """Return `count` different free ports."""
     return [free_port() for _ in range(count)]
 
 

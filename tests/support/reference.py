@@ -1,6 +1,6 @@
-"""Where the reference data lies, when it is there: beside the checkout, or where GARRISON_REFERENCE says.
+"""Finds the reference data: beside the checkout, or at GARRISON_REFERENCE.
 
-Tests that need it skip with a clear word where it is absent; nothing of it is copied into the project.
+Tests that need the data skip with a reason where it is absent. The project holds no copy of it.
 """
 
 from __future__ import annotations

@@ -21,7 +21,7 @@ Address = tuple[str, int]
 
 GREETED_WITHIN_S = 20.0
 ENDS_WITHIN_S = 90.0
-"""One that greets a node which hangs gives up on that first."""
+"""An agent that greets a hanging node ends only after its own timeout."""
 
 
 class RoamingAgent:
@@ -113,7 +113,7 @@ class RoamingAgent:
 
 @asynccontextmanager
 async def roaming(agents: Sequence[RoamingAgent]) -> AsyncIterator[Stop]:
-    """All of them live; they end with the block."""
+    """Run the agents until the block ends."""
     stop = Stop()
     tasks = [start(agent.run(stop), name=agent.agent.id) for agent in agents]
     try:

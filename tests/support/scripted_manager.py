@@ -45,7 +45,7 @@ class ScriptedManager:
         self._udp: asyncio.DatagramTransport | None = None
         self._peer: tuple[str, int] | None = None
 
-    # What a test looks at
+    # Observations
 
     @property
     def events(self) -> list[bytes]:
@@ -60,7 +60,7 @@ class ScriptedManager:
     def keepalives(self) -> list[bytes]:
         return [message for message in self.messages if b" merged.mg\n" in message]
 
-    # What a test does
+    # Actions
 
     def send(self, *messages: bytes) -> None:
         """Sends to the agent that spoke last."""
@@ -87,7 +87,7 @@ class ScriptedManager:
             self._writer = None
 
     async def stop(self) -> None:
-        """Nobody listens any more, nobody is connected."""
+        """Close the port and all connections."""
         if self._server is not None:
             self._server.close()
         self.drop()

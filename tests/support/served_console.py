@@ -29,7 +29,7 @@ READY_WITHIN_S = 60.0
 
 @dataclass(frozen=True)
 class ServedConsole:
-    """Where it is, who may log in, and what it stands on."""
+    """The console's address, its password and its dependencies."""
 
     url: str
     password: str

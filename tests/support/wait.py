@@ -16,15 +16,15 @@ NOT_REACHED, NO_ANSWER, NO_MASTER = 3018, 3021, 3023
 """A node was not reached, or had no time for the question; a table has no leader now, or the cluster no master."""
 
 MAX_PAUSE_S = 0.1
-"""A condition may cost a process or a whole file: asked without a pause it would take the cores from what it waits for."""
+"""Pause between polls. A condition may start a process, so polling without a pause would starve the nodes."""
 
 
 async def until(
     condition: Callable[[], Any | Awaitable[Any]], *, within_s: float = 60.0, what: str = ""
 ) -> Any:
-    """The first true value of `condition`, looked at again and again; fails after `within_s` of real time.
+    """Poll `condition` and return its first true value; fail after `within_s` of real time.
 
-    What passes by itself, as `passes` has it, makes it not true yet.
+    A temporary failure (`passes`) counts as false.
     """
     deadline, pause_s = time.monotonic() + within_s, 0.005
     while True:
@@ -38,8 +38,7 @@ async def until(
 
 
 def passes(error: GarrisonError) -> bool:
-    """True for a failure that is gone when one asks again: members elect a leader, nobody is master yet, a node is busy or
-    starts."""
+    """Return True for a temporary failure: an election, a missing master, or a node that is busy or starting."""
     if isinstance(error, Refused):
         return error.code in (NOT_REACHED, NO_ANSWER, NO_MASTER)
     return isinstance(error, EngineAway | NodeAway | NotRunning)
