@@ -2,7 +2,7 @@
 SHELL := /bin/sh
 PYTHON := .venv/bin/python
 KEEP ?=
-# So many simulated clusters: some 0.2 s of a core each.
+# Number of simulated clusters; each takes about 0.2 CPU-seconds.
 SIMULATIONS ?= 2000
 # Real log lines, where the reference data lies beside the checkout; else the demo makes its own.
 DEMO_LOG := $(wildcard ../shared/logs/OpenSSH_2k.log)

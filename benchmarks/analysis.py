@@ -1,4 +1,4 @@
-"""What the analysis costs: events per CPU-second in one process, alerts encoded, and where the time goes.
+"""Measures the analysis: events per CPU-second in one process, alerts encoded, and where the time goes.
 
     python -m benchmarks.analysis [--reference DIR] [--rounds 5] [--json FILE]
 
@@ -45,7 +45,7 @@ LEAST_EVENTS = 2_000
 """Shorter streams are repeated, so that a round is long enough to be measured."""
 
 LEAST_OF = 3
-"""A stage is measured so many times, and the quickest counts."""
+"""Runs of each stage; the quickest one counts."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -175,7 +175,7 @@ def _judge_all(analyzer: Analyzer, lines: AlertLines, arrivals: Sequence[Arrival
 
 
 def _shares(program: Program, arrivals: Sequence[Arrival]) -> dict[str, int]:
-    """Percent of the time by stage, each run by itself over all events; rules and bookkeeping are what that leaves."""
+    """Return each stage's share of the time in percent. Stages run alone; the remainder counts for the rules."""
     analyzer, lines = Analyzer(program, host_name=b"manager"), AlertLines(CONTEXT)
     _judge_all(analyzer, lines, arrivals)
     whole = _least(lambda: _judge_all(analyzer, lines, arrivals))

@@ -41,7 +41,7 @@ _FIELDS = re.compile(rb"for (\S+) from (\S+) port (\d+)")
 
 
 def kind() -> str:
-    """What a recorded ratio belongs to: `3.11 plain`."""
+    """Return the Python version and the form of a recorded ratio, such as `3.11 plain`."""
     return f"{sys.version_info[0]}.{sys.version_info[1]} {build_form()}"
 
 

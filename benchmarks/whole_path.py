@@ -1,4 +1,4 @@
-"""What an event costs from its sealed frame to its alert in the file: one process, without the network.
+"""Measures an event from its sealed frame to its alert in the file: one process, without the network.
 
     python -m benchmarks.whole_path [--reference DIR] [--agents 1000] [--rounds 5] [--profile]
 
@@ -45,14 +45,14 @@ from garrison.registry.model import Agent
 from garrison.wire.event_line import internal_location
 
 READS_A_TURN = 32
-"""So many connections have something to read when the event loop looks."""
+"""Connections with data in each turn of the event loop."""
 
 REPEATED = 4
-"""The mixed corpus is short: so often it makes up a round."""
+"""Repetitions of the mixed corpus in one round, because the corpus is short."""
 
 
 class Quiet:
-    """The rest of a node, which has nothing to say while events come."""
+    """Stands in for the parts of a node that handle no events."""
 
     def __init__(self, count: int) -> None:
         agents = (Agent(id=f"{n:03d}", name=f"host-{n}", ip="any", key="k" * 64) for n in range(1, count + 1))
@@ -166,7 +166,7 @@ def _alone(analyzer: Analyzer, outputs: AlertSink, logs: list[bytes], rounds: in
 async def _connected(
     server: AgentServer, agents: list[Agent], logs: list[bytes]
 ) -> list[tuple[TcpPeer, bytes]]:
-    """Every agent is greeted; what each then sends, in turn."""
+    """Connect all agents, and return their frames in the order of sending."""
     peers = []
     for agent in agents:
         peer, sealer = TcpPeer(server.driver), Sealer(agent.entry, 1)

@@ -46,7 +46,7 @@ for _ in range(100):
 
 
 def lines(within_s):
-    """What was received, as soon as there is something."""
+    """Wait for the first received lines and return them."""
     until = time.monotonic() + within_s
     while time.monotonic() < until and not (received.exists() and received.read_text()):
         time.sleep(0.1)

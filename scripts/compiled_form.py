@@ -4,8 +4,8 @@
     GARRISON_COMPILE=1 pip wheel .           a wheel with them, for this Python and this machine
     GARRISON_COMPILE=quick pip wheel .       the same in half the time, without the optimizer: for tests
 
-The sources are compiled in a folder of their own, away from the project's settings. What did not change since the last
-time is not compiled again. Needs a C compiler, Python's headers, mypy and setuptools.
+The sources are compiled in a folder of their own, away from the project's settings. Unchanged modules
+are not compiled again. Needs a C compiler, Python's headers, mypy and setuptools.
 """
 
 from __future__ import annotations

@@ -423,7 +423,7 @@ def test_after_a_lost_answer_the_agent_is_there_for_who_asked_and_for_nobody_els
 def test_a_crowd_does_not_fight_over_the_next_id(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, nodes: int, most_refused: int, most_gaps: int
 ) -> None:
-    """So many records are refused because their id is taken. Without order it would be half the crowd for each agent;
+    """Few records are refused because their id is taken. Without order it would be half the crowd for each agent;
     three nodes that do not take turns have 240. All come at once here: the first third of them cannot know better."""
     refused = 0
     write = MemoryBucket.write

@@ -1,7 +1,7 @@
-"""No log that a stranger writes makes a pattern of the starter ruleset slow.
+"""No hostile log makes a pattern of the starter ruleset slow.
 
-Each pattern meets long repetitions of its own pieces and of what patterns stumble over. What is linear takes a few
-milliseconds here, what is quadratic up to thirty (three times that on a busy machine), what is worse seconds.
+Each pattern runs on long repetitions of its own pieces and of difficult characters. A linear pattern takes a few
+milliseconds, a quadratic one up to thirty (ninety on a busy machine), and a worse one seconds.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What the rules for a node's own log look for is what the code writes: a text that is changed there fails here."""
+"""The rules for a node's own log match the texts that the code writes."""
 
 from __future__ import annotations
 

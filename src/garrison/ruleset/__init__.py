@@ -27,4 +27,4 @@ FORMER_NAMES = (
         for name in ("0140-packages", "0150-kernel", "0160-system", "0170-web", "0180-cluster")
     ),
 )
-"""What files of this ruleset were called before; left beside the new ones they would define everything twice."""
+"""Former names of the ruleset's files. An upgrade removes them, because they would define everything twice."""

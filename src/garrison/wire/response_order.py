@@ -32,7 +32,7 @@ _RESTARTS = (
     ("restart-wazuh0", "restart-wazuh"),
     ("restart-wazuh0", "restart-wazuh.exe"),
 )
-"""Entries for every agent. Of several with the same name, an agent uses the first whose program it has."""
+"""Entries for every agent. An agent uses the first entry of a name whose program it has."""
 
 _FIRST_JSON = "v4.2.0"
 _FIRST_PLAIN = "v4.2.5"

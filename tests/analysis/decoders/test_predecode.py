@@ -64,7 +64,7 @@ DATED: list[Row] = [
     ("", NONE, NONE, NONE, NONE),
 ]
 
-# What stands behind `Dec 29 10:00:01 `: text, host, program, log (None: all of it)
+# Texts after `Dec 29 10:00:01 `: text, host, program, log (None: all of it)
 BEHIND: list[tuple[str, str | None, str | None, str | None]] = [
     ("prog: solaris", NONE, "prog", "solaris"),
     ("prog:solaris", NONE, NONE, NONE),
