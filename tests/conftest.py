@@ -31,6 +31,10 @@ settings.register_profile(
 settings.load_profile("garrison")
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--rewrite", action="store_true", help="record the output in tests/transcripts again")
+
+
 @pytest.hookimpl(tryfirst=True)  # before the groups are read
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Put slow tests first, so that no worker runs one alone at the end.

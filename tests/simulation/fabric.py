@@ -5,8 +5,8 @@ not; the node waits OPERATION_TIMEOUT_S for it and then raises `EngineAway`, wha
 may be carried out long after its writer gave up. Requests of one node arrive in their order.
 
     network.split({"m1"}, {"m2", "m3"})    m1 has no majority: its operations fail, its reads may be stale
-    network.lossy(0.2)                     so many requests, and as many answers, are lost
-    network.slow(1.5)                      up to so many seconds each way
+    network.loss = 0.2                     the share of lost requests and of lost answers
+    network.most_delay_s = 1.5             the longest delay in each direction
 
 Watches deliver late and in order. After a split they deliver all entries again, as the real link does.
 """
@@ -53,6 +53,7 @@ class Network:
         self._random = random_
         self._side: dict[str, int] = {}
         self.loss = 0.0
+        self.loses_next = False
         self.most_delay_s = 0.004
 
     def split(self, *sides: Iterable[str]) -> None:
@@ -67,6 +68,9 @@ class Network:
         return self._side.get(one, 0) == self._side.get(other, 0)
 
     def is_lost(self) -> bool:
+        if self.loses_next:
+            self.loses_next = False
+            return True
         return bool(self.loss) and self._random.random() < self.loss
 
     def delay_s(self) -> float:
@@ -314,6 +318,10 @@ class SimLink:
             self.hub.loop.call_later(
                 network.delay_s(), _answer, answer, result, error, context=asker.owner.context
             )
+
+    async def streams(self) -> tuple[()]:
+        """Return no streams, because the simulated engine has no replicas that could lag."""
+        return await self.submit(tuple)
 
     async def lead_elsewhere(self, bucket: str) -> None:
         await asyncio.sleep(0)

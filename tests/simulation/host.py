@@ -46,7 +46,7 @@ from tests.simulation.fabric import SimHub, SimLink
 from tests.simulation.loop import Owner
 from tests.support.clock import SeededEntropy
 
-MARKS = AdmissionLimits(low_disk_bytes=0, engine_away_s=1e9)
+MARKS = AdmissionLimits(engine_away_s=1e9)
 
 
 @dataclass(kw_only=True)
@@ -95,7 +95,7 @@ class SimNode:
         self.stop = Stop()
         self.is_ready = False
         self.link = SimLink(hub, name, self.owner)
-        restricted_nodes = RestrictedNodeStore(self.link, clock, lambda nodes: None)
+        self.restricted_nodes = restricted_nodes = RestrictedNodeStore(self.link, clock, lambda nodes: None)
         entropy = SeededEntropy(seed)
         instance = f"{name}-{life}"
         self.status_table = AgentStatusTable(self.link, name, clock)
@@ -162,6 +162,10 @@ class SimNode:
         self.coordinator.follow_changes()
         for commands in self.command_sets:
             commands.serve_nodes()
+
+    def add_commands(self, commands: Any) -> None:
+        self.table |= commands.table()
+        commands.serve_nodes()
 
     async def run(self) -> None:
         """From start to a regular end, in the order of `node.serve`."""

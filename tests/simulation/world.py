@@ -13,7 +13,7 @@ import asyncio
 import random
 import sys
 import tempfile
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -46,6 +46,7 @@ ANSWER_WITHIN_S = 20.0
 BALANCE_BATCH = 2
 
 PATCHES: dict[str, Any] = {
+    "garrison.cluster.admission.serve:free_bytes": lambda folder: None,
     "garrison.registry.status_sync:WRITE_EVERY_S": 0.25,
     "garrison.cluster.drain.plan:BATCH_OF_NEIGHBOR": 2,
     "garrison.cluster.balance.state:STEADY_AFTER_ELECTION_S": 5.0,
@@ -55,12 +56,12 @@ PATCHES: dict[str, Any] = {
     "garrison.cluster.balance.state:PINNED_S": 60.0,
     "garrison.cluster.balance.state:AWAY_FOR_S": 20.0,
 }
-"""Settings of a simulated world: fewer idle turns, and batches that a few agents can fill."""
+"""Settings of a simulated world: no real disk, fewer idle turns, and batches that a few agents can fill."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Plan:
-    """The size of a world, and what befalls it."""
+    """The size of a world, and its faults."""
 
     members: int = 3
     workers: int = 1
@@ -69,6 +70,7 @@ class Plan:
     tools: int = 30
     faults: int = 6
     kinds: tuple[str, ...] = tuple(FAULTS)
+    balances: bool = True
     trouble_s: float = TROUBLE_S
     crash: tuple[int, int] | None = None
     """(which piece of work, how many steps after its beginning) a node is killed, as by kill -9."""
@@ -175,7 +177,7 @@ class World:
                 node_name=name,
                 nodes=tuple(f"10.0.0.{member[1:]}" for member in self.hub.members),
                 balance=BalanceConfig(
-                    enabled=True, interval_s=10, tolerance_percent=10, batch_size=BALANCE_BATCH
+                    enabled=self.plan.balances, interval_s=10, tolerance_percent=10, batch_size=BALANCE_BATCH
                 ),
             ),
             global_=GlobalConfig(agents_disconnection_time_s=30),
@@ -306,10 +308,11 @@ class World:
 
     # -- the course of a run ----------------------------------------------------------------------------------------
 
-    def run(self) -> None:
-        """Raises `Violation` when an invariant does not hold."""
+    def run(self, story: Coroutine[Any, Any, None] | None = None) -> None:
+        """Run `story`, or the plan's random faults. Raises `Violation` when an invariant does not hold."""
         with patched({**PATCHES, **self.makers.patches}):
-            self.loop.run(self._course())
+            self.loop.run(story or self._course())
+        self._raise()
         # An answer that nobody fetched is none: its asker was killed, or gave up.
         failures = [failure for failure in self.loop.failures if "future" not in failure]
         if failures:
