@@ -43,7 +43,7 @@ def test_a_cluster_comes_up_anew_from_its_backup(tmp_path: Path) -> None:
         done = nodes.garrison("m1", "backup", str(file))
         assert done.returncode == 0 and "2 agents" in done.stdout, done.stderr
         assert file.stat().st_mode & 0o777 == 0o600
-        history = json.loads(read_archive(file).deps[HISTORY])
+        history = json.loads(read_archive(file).parts[HISTORY])
         assert [each["about"] for each in history["changes"] if each["kind"] == "group added"] == ["g1"]
         assert history["terms"][0]["node"] == "m1" and history["pushed"] == []
         again = nodes.garrison("m1", "backup", str(file))
@@ -134,7 +134,7 @@ def test_files_that_are_no_backups_are_refused_whole(
 ) -> None:
     good = tmp_path / "good.tar.gz"
     write_archive(good, "wazuh", "m1", {KEYS: b"", "etc/rules/a.xml": b"x"})
-    assert read_archive(good).deps == {KEYS: b"", "etc/rules/a.xml": b"x"}
+    assert read_archive(good).parts == {KEYS: b"", "etc/rules/a.xml": b"x"}
     head = {"format": 1, "parts": {KEYS: {"sha256": "0" * 64}}}
     for wrong in (
         tmp_path / "absent",

@@ -14,8 +14,9 @@ from importlib import resources
 from pathlib import Path
 
 from garrison.agent.load import detect_profile
-from garrison.cli.backup.former_manager import FormerManager, read_former_manager, with_sections
-from garrison.cli.backup.import_home import print_not_imported, print_rule_count
+from garrison.cli.backup.former_config import FormerConfig, with_sections
+from garrison.cli.backup.former_manager import FormerManager, read_former_manager
+from garrison.cli.backup.import_home import print_closed_ports, print_not_imported, print_rule_count
 from garrison.cli.backup.restore import print_report
 from garrison.cli.backup.take_over import PASSWORD, take_over
 from garrison.cluster.control.client import NotRunning
@@ -101,8 +102,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     node.add_argument(
         "--engine-port", default="1517", help="port between engine members (default: %(default)s)"
     )
-    node.add_argument("--agent-port", default="1514", help="port for agents (default: %(default)s)")
-    node.add_argument("--enroll-port", default="1515", help="port for enrollment (default: %(default)s)")
+    node.add_argument("--agent-port", help="port for agents (default: that of --from-home, or 1514)")
+    node.add_argument("--enroll-port", help="port for enrollment (default: that of --from-home, or 1515)")
     node.add_argument(
         "--api-port", default="55000", help="port of the HTTP API, or off (default: %(default)s)"
     )
@@ -192,9 +193,13 @@ def run(arguments: argparse.Namespace) -> int:
             return 1
         password = former.files.get(PASSWORD, b"").decode("utf-8", "replace").partition("\n")[0]
         arguments.password = arguments.password or password or None
-    text = _manager_text(arguments) if arguments.kind == "manager" else _agent_text(arguments)
+    text = (
+        _manager_text(arguments, former.config if former else FormerConfig())
+        if arguments.kind == "manager"
+        else _agent_text(arguments)
+    )
     if former is not None:
-        text = with_sections(text, former)
+        text = with_sections(text, former.config, has_stock_rules=former.has_stock_rules)
     parse = parse_manager if arguments.kind == "manager" else parse_agent
     faults = _argument_faults(home, arguments)
     try:
@@ -226,6 +231,7 @@ def _take_former(home: Home, former: FormerManager, source: Path) -> int:
     done.left += former.left
     status = print_report(done, is_tried=False)
     print_not_imported(source, former, is_without_ruleset=False)
+    print_closed_ports(home, former.config)
     print_rule_count(home)
     return status
 
@@ -267,7 +273,7 @@ def _members(arguments: argparse.Namespace) -> tuple[str, ...]:
     return (outward_address() if arguments.bind in EVERYWHERE else arguments.bind,)
 
 
-def _manager_text(arguments: argparse.Namespace) -> str:
+def _manager_text(arguments: argparse.Namespace, former: FormerConfig) -> str:
     return template.manager_conf(
         template.ManagerAnswers(
             node_name=arguments.node_name,
@@ -278,8 +284,9 @@ def _manager_text(arguments: argparse.Namespace) -> str:
             nodes=_members(arguments),
             port=arguments.port,
             engine_port=arguments.engine_port,
-            agent_port=arguments.agent_port,
-            enroll_port=arguments.enroll_port,
+            agent_port=arguments.agent_port or former.agent_option("port", "1514"),
+            agent_protocol=former.agent_option("protocol", "tcp"),
+            enroll_port=arguments.enroll_port or former.enroll_port(),
             use_password=not arguments.no_password,
             hidden=arguments.hidden,
             logall=arguments.logall,
@@ -346,12 +353,12 @@ def _password_lines(home: Home, arguments: argparse.Namespace, config: ManagerCo
     Other nodes get the password from the master, so a password made here would be wrong there.
     """
     if not config.auth.use_password:
-        return [f"Anybody who reaches port {arguments.enroll_port} can enroll an agent."]
+        return [f"Anybody who reaches port {config.auth.port} can enroll an agent."]
     if arguments.password is not None:
         return []
     if home.authd_pass.exists():
         return [f"Agents need the password in {home.authd_pass} to enroll."]
-    if arguments.node_type == "master" and _members(arguments) == (arguments.bind,):
+    if arguments.node_type == "master" and arguments.nodes in ("", arguments.bind):
         arguments.password = make_password()
         kept = f"shown once, stored in {home.authd_pass}"
         return [f"Agents need this password to enroll: {arguments.password}   ({kept})"]

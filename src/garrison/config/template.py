@@ -29,6 +29,7 @@ class ManagerAnswers:
     port: int | str = 1516
     engine_port: int | str = 1517
     agent_port: int | str = 1514
+    agent_protocol: str = "tcp"
     enroll_port: int | str = 1515
     use_password: bool = False
     hidden: bool = False
@@ -126,7 +127,7 @@ def manager_conf(answers: ManagerAnswers) -> str:
     <!-- the port that agents connect to -->
     <port>{_shown(answers.agent_port)}</port>
     <!-- tcp, udp or both as tcp,udp -->
-    <protocol>tcp</protocol>
+    <protocol>{escape(answers.agent_protocol)}</protocol>
 {local_ip}    <!-- seconds of silence after which a second connection of an agent replaces the first; 0: never -->
     <connection_overtake_time>60</connection_overtake_time>
     <!-- behind a balancer with the PROXY protocol, add <proxy_protocol>yes</proxy_protocol>

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.load import load_ruleset
+from garrison.cli.backup.former_config import FormerConfig, sections_text
 from garrison.cli.backup.former_manager import FormerManager, read_former_manager
 from garrison.cli.backup.restore import print_report
 from garrison.cli.backup.take_over import take_over
@@ -52,6 +53,7 @@ def run(options: argparse.Namespace) -> int:
     source, home = Path(options.folder), find_home(options.home)
     try:
         former = read_former_manager(source, with_ruleset=not options.without_ruleset)
+        print_closed_ports(Home(home), former.config)
         done = take_over(home, former.takeover, former.files, is_tried=options.dry_run)
     except (StoreError, NotRunning, Refused, ConfigError, OSError) as error:
         print(f"ERROR: {error}", file=sys.stderr)
@@ -59,10 +61,10 @@ def run(options: argparse.Namespace) -> int:
     done.left += former.left
     status = print_report(done, is_tried=options.dry_run)
     print_not_imported(source, former, options.without_ruleset)
-    if former.sections:
+    if sections := sections_text(former.config.common_sections(has_stock_rules=former.has_stock_rules)):
         print(
             "The rules also need these sections of its ossec.conf. Write them to a file and push it to all nodes with "
-            f"garrison cluster config push FILE:\n\n{former.sections}\n"
+            f"garrison cluster config push FILE:\n\n{sections}\n"
         )
     return status
 
@@ -72,6 +74,8 @@ def print_not_imported(source: Path, former: FormerManager, is_without_ruleset: 
     for path, why in NOT_TAKEN:
         if (source / path).exists():
             print(f"not imported: {path}: {why}")
+    if others := former.config.other_sections():
+        print(f"not imported, or only in part: these sections of etc/ossec.conf: {', '.join(others)}")
     if not former.has_stock_rules:
         why = "--without-ruleset" if is_without_ruleset else f"{source}/ruleset has none"
         print(
@@ -79,6 +83,16 @@ def print_not_imported(source: Path, former: FormerManager, is_without_ruleset: 
             "rules below a stock rule (<if_sid>) never fire."
         )
     print_configuration_faults(source)
+
+
+def print_closed_ports(home: Home, former: FormerConfig) -> None:
+    """Print the ports of the former manager on which the node does not listen. Raises `ConfigError`."""
+    remotes = load_manager(home).config.remotes
+    listening = {f"{each.port}/{protocol}" for each in remotes for protocol in each.protocols}
+    for port in sorted(former.event_ports() - listening):
+        print(
+            f"MISSING EVENTS: the former manager listened on {port}: add this port to <remote> in {home.conf}"
+        )
 
 
 def print_configuration_faults(source: Path) -> None:

@@ -1,0 +1,126 @@
+"""Chooses the settings of an existing manager that its successor needs, and names the others. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from posixpath import normpath
+
+from garrison.config.xml import XmlElement, encode_element
+from garrison.shared.manifest import kind_of
+
+STOCK_FOLDERS = {
+    "ruleset/decoders": "etc/decoders",
+    "ruleset/rules": "etc/rules",
+    "ruleset/lists": "etc/lists",
+}
+"""Folder of the stock ruleset in a manager's home -> the folder that is shared by all nodes."""
+
+IMPORTED_SECTIONS = ("command", "active-response", "alerts")
+"""Sections of `ossec.conf` that are imported as they are."""
+
+OWN_ROOTS = "8001-roots.xml"
+"""The starter ruleset's root rules for event categories. The stock ruleset has its own."""
+
+GLOBAL_OPTIONS = ("white_list", "agents_disconnection_time", "agents_disconnection_alert_time")
+ARCHIVE_OPTIONS = ("logall", "logall_json")
+PATH_OPTIONS = ("decoder_dir", "rule_dir", "decoder_include", "rule_include", "list")
+
+
+@dataclass(frozen=True, slots=True)
+class FormerConfig:
+    """The sections of the former manager's `ossec.conf`, in their order."""
+
+    sections: tuple[XmlElement, ...] = ()
+
+    def agent_option(self, name: str, default: str) -> str:
+        """Return an option of the `<remote>` block for agents, such as `port`."""
+        return _last([each for each in self._named("remote") if not _is_syslog(each)], name, default)
+
+    def enroll_port(self) -> str:
+        """Return the port for enrollment."""
+        return _last(self._named("auth"), "port", "1515")
+
+    def syslog_listeners(self) -> list[XmlElement]:
+        """Return the `<remote>` blocks for syslog senders."""
+        return [each for each in self._named("remote") if _is_syslog(each)]
+
+    def event_ports(self) -> set[str]:
+        """Return the ports for agents and syslog senders, such as `1514/tcp`."""
+        found = set()
+        for remote in self._named("remote"):
+            port, protocols = ("514", "udp") if _is_syslog(remote) else ("1514", "tcp")
+            for protocol in _last([remote], "protocol", protocols).lower().split(","):
+                found.add(f"{_last([remote], 'port', port)}/{protocol.strip()}")
+        return found
+
+    def excluded(self) -> set[str]:
+        """Return the names and paths of excluded rule and decoder files."""
+        return {each.text for each in self._options("ruleset") if each.name.endswith("_exclude")}
+
+    def foreign_paths(self) -> list[str]:
+        """Return the paths in `<ruleset>` that lie outside the shared folders. Their files are not imported."""
+        return [each.text for each in self._options("ruleset") if _moved(each) is None]
+
+    def other_sections(self) -> list[str]:
+        """Return the names of the sections that are not imported, or only in part."""
+        return sorted({each.name for each in self.sections} - {*IMPORTED_SECTIONS, "ruleset"})
+
+    def common_sections(self, *, has_stock_rules: bool) -> list[XmlElement]:
+        """Return the sections about alerts, archives, rules and responses. They hold for all nodes."""
+        general = [
+            each
+            for each in self._options("global")
+            if each.name in GLOBAL_OPTIONS or (each.name in ARCHIVE_OPTIONS and each.text == "yes")
+        ]
+        moved = filter(None, map(_moved, self._options("ruleset")))
+        ruleset = [each for each in moved if each.text not in STOCK_FOLDERS.values()]
+        if has_stock_rules:
+            ruleset.append(XmlElement("rule_exclude", 0, text=OWN_ROOTS))
+        return [
+            *(each for each in self.sections if each.name in IMPORTED_SECTIONS),
+            XmlElement("global", 0, children=general),
+            XmlElement("ruleset", 0, children=ruleset),
+        ]
+
+    def _named(self, name: str) -> list[XmlElement]:
+        return [each for each in self.sections if each.name == name]
+
+    def _options(self, name: str) -> list[XmlElement]:
+        return [option for section in self._named(name) for option in section.children]
+
+
+def sections_text(sections: Iterable[XmlElement]) -> str:
+    """Return the sections as XML text, without the empty ones."""
+    return "\n\n".join(encode_element(section, indent="  ") for section in sections if section.children)
+
+
+def with_sections(text: str, former: FormerConfig, *, has_stock_rules: bool) -> str:
+    """Return the `ossec.conf` of a new node, followed by the imported sections."""
+    imported = sections_text(
+        [*former.common_sections(has_stock_rules=has_stock_rules), *former.syslog_listeners()]
+    )
+    if not imported:
+        return text
+    return f"{text}\n<!-- Imported from the former manager -->\n<ossec_config>\n\n{imported}\n\n</ossec_config>\n"
+
+
+def _last(sections: Iterable[XmlElement], name: str, default: str) -> str:
+    return [default, *(each.text for section in sections for each in section.named(name))][-1]
+
+
+def _is_syslog(remote: XmlElement) -> bool:
+    return _last([remote], "connection", "secure") == "syslog"
+
+
+def _moved(option: XmlElement) -> XmlElement | None:
+    """Return an option of `<ruleset>` with the path of the imported files; None when they are not imported."""
+    if option.name not in PATH_OPTIONS:
+        return option
+    path = normpath(option.text)
+    if "/" not in path and not option.name.endswith("_dir"):  # a bare name means a stock file
+        path = f"ruleset/{'decoders' if option.name == 'decoder_include' else 'rules'}/{path}"
+    for folder, place in STOCK_FOLDERS.items():
+        if f"{path}/".startswith(f"{folder}/"):
+            path = place + path.removeprefix(folder)
+    return replace(option, text=path) if kind_of(f"{path}/file") else None

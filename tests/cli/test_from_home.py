@@ -1,0 +1,80 @@
+"""A node that replaces a manager listens on the same ports and uses the same rules, or names the difference."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from garrison.analysis.load import load_ruleset
+from garrison.cli.main import main
+from garrison.config.home import Home
+from garrison.config.load import load_manager
+from garrison.registry.takeover_store import load_takeover
+from tests.cli.test_init import KEY, init_manager
+
+CONF = """<ossec_config>
+  <global><logall>yes</logall></global>
+  <remote><connection>secure</connection><port>2514</port><protocol>tcp,udp</protocol></remote>
+  <remote><connection>syslog</connection><allowed-ips>10.0.0.0/8</allowed-ips></remote>
+  <auth><port>2515</port></auth>
+  <ruleset>
+    <rule_dir>ruleset/rules</rule_dir>
+    <rule_exclude>ruleset/rules/noisy.xml</rule_exclude>
+    <rule_dir>etc/rules</rule_dir>
+    <rule_dir>etc/rules/team</rule_dir>
+    <rule_dir>/opt/rules</rule_dir>
+  </ruleset>
+</ossec_config>"""
+RULE_FILES = (
+    "ruleset/rules/noisy.xml",
+    "ruleset/rules/ssh.xml",
+    "etc/rules/ssh.xml",
+    "etc/rules/team/web.xml",
+)
+
+
+@pytest.fixture
+def former(tmp_path: Path) -> Path:
+    home = tmp_path / "ossec"
+    for number, path in enumerate(RULE_FILES, 100_001):
+        (home / path).parent.mkdir(parents=True, exist_ok=True)
+        rule = f'<rule id="{number}" level="5"><match>odd</match><description>odd</description></rule>'
+        (home / path).write_text(f'<group name="own,">{rule}</group>')
+    (home / "etc/ossec.conf").write_text(CONF)
+    (home / "etc/client.keys").write_text(f"001 web any {'a' * 64}\n")
+    return home
+
+
+def test_a_successor_has_the_ports_and_rule_files_of_the_former_manager(
+    tmp_path: Path, former: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    home = Home(tmp_path / "new")
+    assert init_manager(home.root, "--from-home", str(former)) == 1
+    told = capsys.readouterr()
+    assert told.err.startswith("not imported: /opt/rules:") and "MISSING EVENTS" not in told.out
+    config = load_manager(home).config
+    assert [(each.port, set(each.protocols)) for each in config.remotes] == [
+        (2514, {"tcp", "udp"}),
+        (514, {"udp"}),
+    ]
+    assert config.auth.port == 2515 and config.global_.logall
+    files = [each.path for each in load_ruleset(config.ruleset, config.alerts, home.root).rules]
+    own = ["etc/rules/ssh.stock.xml", "etc/rules/ssh.xml", "etc/rules/team/web.xml"]
+    assert [path for path in files if path.startswith("etc/")] == own
+    takeover = load_takeover(home)
+    assert takeover is not None and takeover.keys.startswith("001 web")
+
+
+def test_an_import_names_closed_ports_and_an_unreadable_configuration(
+    tmp_path: Path, former: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert main(["init", "manager", "--home", str(tmp_path / "new"), "--key", KEY]) == 0
+    assert "Agents need this password" in capsys.readouterr().out
+    command = ["import-home", str(former), "--dry-run", "--home", str(tmp_path / "new")]
+    main(command)
+    told = capsys.readouterr().out
+    assert all(f"listened on {port}:" in told for port in ("2514/tcp", "2514/udp", "514/udp"))
+    (former / "etc/ossec.conf").write_text("<ossec_config>")
+    assert main(command) == 1
+    assert "not imported: all settings" in capsys.readouterr().err
