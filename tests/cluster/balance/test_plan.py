@@ -283,7 +283,7 @@ def test_a_course_with_agents_that_go_where_they_like_comes_to_rest(
     chance = random.Random(seed)
     names = [f"n{place}" for place in range(size)]
     lists = {f"{number:03}": chance.sample(names, chance.randint(1, size)) for number in range(agents)}
-    acceptor_pool = Fleet(
+    fleet = Fleet(
         lists=lists,
         rates={agent: chance.choice((0.0, 1.0, 200.0)) for agent in lists},
         at={agent: addresses[0] for agent, addresses in lists.items()},
@@ -292,32 +292,28 @@ def test_a_course_with_agents_that_go_where_they_like_comes_to_rest(
     state, now = BalanceState(pause_s=60), 0.0
     batches: list[float] = []
     while now < 4 * COOLDOWN_S:
-        state = tracked(state, acceptor_pool.places(), now)
-        found = loads(acceptor_pool.nodes(names))
+        state = tracked(state, fleet.places(), now)
+        found = loads(fleet.nodes(names))
         if is_over(state, now):
             state = evaluated(state, unevenness(found), 60, now)
         elif state.batch is None and now >= state.next_at:
             candidates = {
                 name: [
-                    agent
-                    for agent, node in acceptor_pool.at.items()
-                    if node == name and may_move(state, agent, now)
+                    agent for agent, node in fleet.at.items() if node == name and may_move(state, agent, now)
                 ]
                 for name in names
             }
-            made = plan(acceptor_pool.nodes(names), candidates, how)
+            made = plan(fleet.nodes(names), candidates, how)
             if made.moves:
                 assert len(made.moves) <= how.batch
-                state = started(state, made.moves, acceptor_pool.places(), unevenness(found), now)
+                state = started(state, made.moves, fleet.places(), unevenness(found), now)
                 batches.append(now)
                 for move in made.moves:
-                    acceptor_pool.move(move.agent, move.node, now)
+                    fleet.move(move.agent, move.node, now)
         now += 5.0
-    for times in acceptor_pool.moves.values():
+    for times in fleet.moves.values():
         assert all(later - earlier >= COOLDOWN_S for earlier, later in pairwise(times))
     single = {agent for agent, addresses in lists.items() if len(addresses) == 1}
-    assert all(len(acceptor_pool.moves.get(agent, ())) <= 1 for agent in single), (
-        "left alone after the first try"
-    )
+    assert all(len(fleet.moves.get(agent, ())) <= 1 for agent in single), "left alone after the first try"
     recent = [at for at in batches if at > 3 * COOLDOWN_S]
     assert len(recent) <= 8 + agents // how.batch, "what does not help is tried more and more seldom"

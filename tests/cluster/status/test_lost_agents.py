@@ -19,7 +19,7 @@ def active(number: int, on: str = "m1") -> AgentStatus:
     return AgentStatus(id=f"{number:03}", state="active", node=on, session="s")
 
 
-def acceptor_pool(count: int, *gone: AgentStatus) -> list[AgentStatus]:
+def fleet(count: int, *gone: AgentStatus) -> list[AgentStatus]:
     return [*(active(number) for number in range(count)), *gone]
 
 
@@ -33,20 +33,18 @@ def test_a_connection_ends_with_its_node() -> None:
 
 def test_losses_far_apart_are_no_fall() -> None:
     slow = [lost(active(100 + number), AT - number * FALL_WITHIN_S * 0.6) for number in range(10)]
-    found = losses_of(acceptor_pool(5, *slow), NODES, {}, AT)
+    found = losses_of(fleet(5, *slow), NODES, {}, AT)
     assert (found.connected, found.lost, found.last_at, found.fallen) == (5, 10, AT, 2)
 
 
 def test_a_fall_stays_one_when_the_agents_count_as_disconnected() -> None:
     fallen = [lost(active(100 + number), AT - 1000) for number in range(3)]
     later = [disconnected(each, NO_KEEPALIVE, AT) for each in fallen]
-    found = losses_of(acceptor_pool(2, *later), NODES, {}, AT)
+    found = losses_of(fleet(2, *later), NODES, {}, AT)
     assert (found.lost, found.fallen, found.fallen_at, found.fallen_from) == (0, 3, AT - 1000, "m1")
-    assert losses_of(acceptor_pool(2, *later), NODES, {}, AT + FALL_KEPT_S).fallen == 0
+    assert losses_of(fleet(2, *later), NODES, {}, AT + FALL_KEPT_S).fallen == 0
     ended = [disconnected(active(100 + number), SHUTDOWN_RECEIVED, AT) for number in range(3)]
-    assert losses_of(acceptor_pool(2, *ended), NODES, {}, AT).fallen == 0, (
-        "agents that said goodbye were stopped"
-    )
+    assert losses_of(fleet(2, *ended), NODES, {}, AT).fallen == 3, "somebody stopped them together"
 
 
 def of(losses: AgentLosses, seen: ClusterView | None = None) -> list[tuple[Severity, str]]:
@@ -55,7 +53,7 @@ def of(losses: AgentLosses, seen: ClusterView | None = None) -> list[tuple[Sever
 
 def test_three_thousand_of_3005_agents_are_a_problem_that_stands_first() -> None:
     gone = [with_values(active(100 + number), lost_at=AT - 12) for number in range(3000)]
-    losses = losses_of(acceptor_pool(5, *gone), NODES, {}, AT)
+    losses = losses_of(fleet(5, *gone), NODES, {}, AT)
     found = of(losses, view(node("m1", engine="away"), node("m2", answers=False), master=None))
     assert found[0][0] is Severity.CRITICAL
     assert found[0][1].startswith("3000 of 3005 agents lost their connection at once")

@@ -133,7 +133,7 @@ def _agent_problems(losses: AgentLosses) -> Iterator[Problem]:
     what = f"{losses.fallen} of {total} agents lost their connection at once and are not back"
     if losses.fallen_from:
         what += f"; most were connected to {losses.fallen_from}"
-    do = "look at the network between them and the nodes, and at the nodes that are down"
+    do = "see whether the agents and all nodes run, and look at the network between them"
     yield (_critical if losses.share >= CRITICAL_SHARE else _warning)("", what, do)
 
 

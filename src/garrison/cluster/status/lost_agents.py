@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
-from garrison.registry.status import NO_KEEPALIVE, AgentStatus
+from garrison.registry.status import NO_KEEPALIVE, SHUTDOWN_RECEIVED, AgentStatus
 
 FALL_WITHIN_S = 300.0
 """Losses within this time count as one. Halved, a slow loss is split in two; doubled, laptops that leave in the evening
@@ -63,7 +63,7 @@ def lost_since(status: AgentStatus, live: Collection[str], left: Mapping[str, fl
 def losses_of(
     statuses: Iterable[AgentStatus], live: Collection[str], left: Mapping[str, float], at: float
 ) -> AgentLosses:
-    """Return the losses among all agents."""
+    """Return the losses among all agents. Stopped agents count for a fall, because intruders stop them too."""
     connected = lost = 0
     last_at, gone = 0.0, list[tuple[float, str]]()
     for status in statuses:
@@ -75,7 +75,7 @@ def losses_of(
             lost += 1
             last_at = max(last_at, since)
             gone.append((since, status.node))
-        elif status.status_code == NO_KEEPALIVE:
+        elif status.status_code in (NO_KEEPALIVE, SHUTDOWN_RECEIVED):
             gone.append((status.lost_at or status.disconnected_at, status.node))
     fallen = _largest_fall([each for each in gone if at - each[0] < FALL_KEPT_S])
     nodes = Counter(node for _, node in fallen)
