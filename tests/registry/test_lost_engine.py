@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from copy import deepcopy
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,7 @@ from garrison.fabric.table_id import encode_table_id, read_table_id, renewed
 from garrison.ground.errors import EngineAway
 from garrison.registry.keys_view import RegistryView, decode_view, encode_view
 from garrison.registry.model import agent_key
+from garrison.registry.recovery_store import write_back
 from garrison.registry.sync import TABLE_KEY
 from tests.registry.test_store import Node, order, running
 from tests.support.clock import SeededEntropy
@@ -120,5 +122,30 @@ def test_agents_that_vanish_together_stay_until_a_recovery_and_removed_ones_go(t
             await renew(hub, set())
             await until(lambda: len(two.registry.agents()) == 5)
             assert not two.registry.alarm()
+
+    asyncio.run(scene())
+
+
+def test_an_older_copy_of_the_engine_takes_no_agent_and_gives_no_id_twice(tmp_path: Path) -> None:
+    async def scene() -> None:
+        hub = Hub()
+        worker = Node(hub, tmp_path, "worker")
+        async with running(worker):
+            await enrolled(worker, 20)
+            copy = deepcopy(hub.tables)
+            await worker.registry.enroll(order("later"))
+            await until(lambda: worker.registry.sync.position >= worker.registry.agents()[-1].revision)
+            hub.go_back(copy)
+            await until(worker.registry.alarm)
+        again = Node(hub, tmp_path, "worker")
+        async with running(again):
+            assert "lacks 1 of the 21 agents" in again.registry.alarm()
+            assert again.registry.kept() == 21
+            with pytest.raises(EngineAway, match="garrison cluster recover"):
+                await again.registry.enroll(order("new"))
+            await write_back(await hub.link("worker").bucket("agents"), again.registry.records())
+            await until(lambda: not again.registry.alarm())
+            await again.registry.enroll(order("new"))
+            assert [agent.name for agent in again.registry.agents()[-2:]] == ["later", "new"]
 
     asyncio.run(scene())

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import shutil
+from copy import deepcopy
 from pathlib import Path
 
 from garrison.fabric.table_id import decode_table_id, encode_table_id, renewed
@@ -122,5 +123,21 @@ def test_a_node_that_becomes_master_publishes_an_edit_of_a_file_that_it_always_h
             worker.write(path, "<group>new</group>")
             await worker.files.round()
             await until(lambda: master.read(path) == "<group>new</group>")
+
+    asyncio.run(scene())
+
+
+def test_an_older_copy_of_the_engine_takes_no_file_from_a_small_cluster(tmp_path: Path) -> None:
+    async def scene() -> None:
+        hub, master, worker = cluster(tmp_path)
+        async with running(master, worker):
+            copy = deepcopy(hub.tables)
+            master.write("etc/rules/later.xml", "<group/>")
+            await at_rest(master)
+            await until(lambda: "etc/rules/later.xml" in worker.files.planner.base)
+        hub.go_back(copy)
+        async with running(worker):
+            await until(worker.files.alarm)
+            assert worker.read("etc/rules/later.xml") == "<group/>"
 
     asyncio.run(scene())

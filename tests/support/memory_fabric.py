@@ -135,6 +135,13 @@ class Hub:
             store.clear()
         self.heal_all()
 
+    def go_back(self, copy: dict[str, _Table]) -> None:
+        """The engine comes back from an older `copy` of its tables, as a restored virtual machine does."""
+        self.cut_all()
+        for name, table in copy.items():
+            vars(self.tables[name]).update(vars(table))
+        self.heal_all()
+
     def lose_answers(self, node_name: str, count: int) -> None:
         """The next `count` writes of `node_name` are carried out but raise `EngineAway`."""
         self._nodes[node_name].answers_to_lose = count

@@ -28,10 +28,6 @@ MAX_REMOVED_SHARE = 0.1
 """Share of all items that may vanish together. Halved: more clean-ups need a confirmation. Doubled: more is lost before
 the alarm."""
 
-MIN_MASS_REMOVAL = 10
-"""Number of items that may always vanish together. Halved: small clean-ups need a confirmation. Doubled: a small
-cluster loses more before the alarm."""
-
 _ID = re.compile(r"[0-9a-f]{32}")
 
 
@@ -123,4 +119,4 @@ async def renew_table(bucket: Bucket, key: str, lost: set[str], entropy: Entropy
 
 def is_mass_removal(removed: int, known: int) -> bool:
     """True when a fault explains the removal of `removed` of `known` items better than an operator's order."""
-    return removed > max(MIN_MASS_REMOVAL, known * MAX_REMOVED_SHARE)
+    return removed > known * MAX_REMOVED_SHARE

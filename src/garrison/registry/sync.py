@@ -63,7 +63,9 @@ class RegistrySync:
         self._missing: set[str] = set()
         """Agents that the engine lacks without a deletion record, until the whole table was read."""
         self._kept: set[str] = set()
-        """Missing agents that were too many to delete. The node serves them until the cluster is recovered."""
+        """Missing agents that the engine probably lost. The node serves them until the cluster is recovered."""
+        self._lacks_newest = False
+        """True when the highest id is among them. An engine from an older copy of its disk would give it away again."""
         self.has_agents = asyncio.Event()
         self.caught_up = asyncio.Event()
 
@@ -106,12 +108,15 @@ class RegistrySync:
         return ""
 
     def kept(self) -> int:
-        """The number of agents that this node keeps from an engine that lost all of them; 0 in a healthy cluster."""
-        return self._agents.count() if self._is_detached else 0
+        """The number of agents of this node while the engine would give their ids to others; else 0."""
+        return self._agents.count() if self._is_ahead() else 0
+
+    def _is_ahead(self) -> bool:
+        return self._is_detached or (self._lacks_newest and bool(self._kept))
 
     def demand_attached(self) -> None:
-        """Raises `EngineLost` while the engine has another table than this node."""
-        if self._is_detached:
+        """Raises `EngineLost` while the engine has another table than this node, or an older one."""
+        if self._is_ahead():
             raise EngineLost(self.alarm())
 
     async def _follow(self, bucket: Bucket, stop: Stop) -> None:
@@ -125,7 +130,9 @@ class RegistrySync:
         known = [model.agent_key(agent.id) for agent in self._agents.snapshot()]
 
         async def is_same() -> bool:
-            return (await self._read_table(bucket)).id == self._followed
+            return (await self._read_table(bucket)).id == self._followed and await self._has_last_change(
+                bucket
+            )
 
         async for change in bucket.watch(stop, after, known, is_same):
             if isinstance(change, CaughtUp):
@@ -172,6 +179,14 @@ class RegistrySync:
                 return True
         return False
 
+    async def _has_last_change(self, bucket: Bucket) -> bool:
+        """False when the engine may be older than this node's agents. Their revisions then have to be proven again."""
+        last = max(self._agents.snapshot(), key=lambda agent: agent.revision, default=None)
+        if last is None or not last.revision:
+            return True
+        entry = await bucket.get(model.agent_key(last.id))
+        return entry is not None and entry.revision >= last.revision
+
     def _detach(self) -> None:
         """Keeps the agents as they are, in memory and on disk."""
         if not self._is_detached:
@@ -204,7 +219,9 @@ class RegistrySync:
 
     def _end_catching_up(self) -> None:
         is_recovered = self.table_id != self._followed
-        if is_recovered or not is_mass_removal(len(self._missing), len(self._agents.snapshot())):
+        ids = [agent.id for agent in self._agents.snapshot()]
+        self._lacks_newest = max(ids, key=int, default="") in self._missing | self._kept
+        if is_recovered or not (self._lacks_newest or is_mass_removal(len(self._missing), len(ids))):
             self._drop_all(self._missing)
         elif self._missing:
             self._kept |= self._missing

@@ -13,6 +13,10 @@ from garrison.shared.manifest import DeleteFile, SharedItem, Step, Tree, Withdra
 
 RECOVER = "run garrison cluster recover --dry-run, then garrison cluster recover"
 
+MAX_DELETED_BY_HAND = 10
+"""Files that an operator may always delete together on the master's disk. Halved: small clean-ups need a confirmation.
+Doubled: a small cluster loses more before the alarm."""
+
 
 class SharedPlanner:
     """The base of one node, and the alarm while its files and the cluster's contradict each other."""
@@ -44,7 +48,7 @@ class SharedPlanner:
                 for step in steps
                 if isinstance(step, DeleteFile | WithdrawFile) and step.path not in ordered
             }
-            if not is_mass_removal(len(removals), max(len(local), len(truth))):
+            if not self._is_loss(removals, local, truth):
                 return steps
             what = "are gone from its disk" if is_master else "are not in the cluster any more"
             self.alarm = (
@@ -61,6 +65,12 @@ class SharedPlanner:
             f"the cluster engine lost the shared files, and this node keeps its {len(local)}: {RECOVER}"
         )
         return []
+
+    def _is_loss(self, removals: set[str], local: Tree, truth: Tree) -> bool:
+        """True when a fault explains these removals. Nobody edits the engine by hand, so few files count there."""
+        lost_by_engine = (removals & self.base.keys()) - truth.keys()
+        counted = removals if len(removals) > MAX_DELETED_BY_HAND else lost_by_engine
+        return is_mass_removal(len(counted), max(len(local), len(truth)))
 
     def learn(self, local: Tree, truth: Tree, table: TableId | None) -> bool:
         """True when the base changed. Files that disk and truth have alike join it.
