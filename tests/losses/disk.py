@@ -38,9 +38,15 @@ class LoopDisk:
         self._folder.mkdir(parents=True, exist_ok=True)
         must("mount", "-o", "loop", str(self._image), str(self._folder))
 
+    def _demand_own(self, descriptor: int) -> None:
+        """Raises unless the open file lies on this disk. After an unmount, a fault would hit the host's own disk."""
+        if os.fstat(descriptor).st_dev == self._folder.parent.stat().st_dev:
+            raise RuntimeError(f"{self._folder} is not mounted any more")
+
     def _order(self, number: int, given: int | bytes = 0) -> None:
         folder = os.open(self._folder, os.O_RDONLY)
         try:
+            self._demand_own(folder)
             fcntl.ioctl(folder, number, given)
         finally:
             os.close(folder)
@@ -50,6 +56,7 @@ class LoopDisk:
         """No byte is free."""
         free = os.statvfs(self._folder)
         with self._filler.open("wb") as file:
+            self._demand_own(file.fileno())
             with contextlib.suppress(OSError):
                 os.posix_fallocate(file.fileno(), 0, free.f_bavail * free.f_frsize)
             with contextlib.suppress(OSError):
