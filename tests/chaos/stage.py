@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from garrison.cluster.control.client import ask
+from garrison.cluster.control.client import exchange
 from garrison.ground.errors import GarrisonError
 from tests.chaos.hosts import Disk, Loopback, Namespaces, end, must
 from tests.support.ports import free_ports
@@ -143,7 +143,7 @@ class Stage:
 
     def ask(self, node: str, command: str, timeout_s: float = 60.0, **given: Any) -> Any:
         """The data of the node's answer."""
-        return ask(self.nodes[node].home, command, given, timeout_s=timeout_s)
+        return exchange(self.nodes[node].home, command, given, timeout_s=timeout_s)
 
     def try_ask(self, node: str, command: str, timeout_s: float = 3.0, **given: Any) -> Any:
         """The same; None for a refusal or no answer."""

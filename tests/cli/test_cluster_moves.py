@@ -40,7 +40,7 @@ class Answers:
         self._left: dict[str, Iterator[Any]] = {name: iter(found) for name, found in answers.items()}
         self._last: dict[str, Any] = {}
         for module in (control_client, cluster_drain, cluster_rebalance):
-            monkeypatch.setattr(module, "ask", self.ask)
+            monkeypatch.setattr(module, "exchange", self.ask)
             monkeypatch.setattr(module, "POLL_INTERVAL_S", 0.0, raising=False)
 
     def ask(self, home: Any, command: str, arguments: Any = None, *, timeout_s: float = 20.0) -> Any:

@@ -40,7 +40,7 @@ def test_reload(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     monkeypatch.setattr(control, "running_pid", lambda service: os.getpid())
-    monkeypatch.setattr(control, "ask", lambda home, command, timeout_s: outcome)
+    monkeypatch.setattr(control, "exchange", lambda home, command, timeout_s: outcome)
     service = Service(home=tmp_path, kind="node", parts=NODE_PARTS)
     assert reload(service, as_json=False) == status
     assert capsys.readouterr().out == said

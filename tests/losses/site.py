@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from garrison.cluster.control.client import ask
+from garrison.cluster.control.client import exchange
 from garrison.ground.errors import GarrisonError
 from tests.chaos.hosts import Loopback, end, must
 from tests.chaos.stage import GARRISON, KEY, Machine, end_engine
@@ -170,7 +170,7 @@ class Site:
     def ask(self, command: str) -> dict[str, Any] | None:
         """The node's answer; None while it gives none."""
         try:
-            return dict(ask(self.node.home, command, {}, timeout_s=30.0))
+            return dict(exchange(self.node.home, command, {}, timeout_s=30.0))
         except GarrisonError:
             return None
 

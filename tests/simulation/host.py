@@ -33,6 +33,7 @@ from garrison.cluster.status.agent_watch_serve import AgentWatch
 from garrison.cluster.status.known_nodes_store import KnownNodes
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
+from garrison.fabric.dispatcher import Dispatcher
 from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
 from garrison.fabric.lease import Lease
 from garrison.fabric.presence import NodeInfo, Presence
@@ -144,7 +145,9 @@ class SimNode:
             self.status_table, self.registry.agent, config.global_, clock, self.lease.is_held,
             lambda agent, location, text, at: None,
         )  # fmt: skip
+        self.dispatcher = Dispatcher(self.link, self.lease, clock)
         self.deps = CommandDependencies(
+            dispatcher=self.dispatcher,
             members=lambda: config.cluster.nodes, home=self.home, config=config, host_name="sim", link=self.link,
             lease=self.lease, presence=self.presence, registry=self.registry, status_table=self.status_table, shared=self.shared,
             drains=self.drains, known_nodes=self.known_nodes, agents=self.agents, reload=_nothing, status=dict, end=self.stop.set,

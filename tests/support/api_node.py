@@ -36,9 +36,11 @@ from garrison.api.security.store import SecurityStore
 from garrison.cluster.status.known_nodes import KnownNode
 from garrison.config.home import Home
 from garrison.config.model import RulesetConfig
+from garrison.fabric.dispatcher import Gathered, gather_answers
 from garrison.fabric.link import NodeAway
 from garrison.ground.clock import Clock
 from garrison.ground.errors import Fault, GarrisonError, Refused
+from garrison.ground.questions import TABLE, A, Question, answer_type, convert, plain
 from garrison.ground.tasks import Stop, TaskSet
 from garrison.registry.model import Agent
 from garrison.registry.status import AgentStatus
@@ -131,22 +133,41 @@ class PlayedCluster:
     def absent(self) -> Sequence[KnownNode]:
         return self.down
 
-    async def ask(self, node: str, question: str, given: Mapping[str, Any], within_s: float = 10.0) -> Any:
+    async def ask(self, node: str, question: Question[A]) -> A:
+        """Return the answer of `node`, which may be this one. Errors: `Refused`, `NodeAway`, `FabricError`."""
+        name, given = TABLE[type(question)].name, plain(question)
+        self.asked.append((node, name, given))
+        return convert(plain(self._answer(name, {**given, "node": node})), answer_type(question))
+
+    async def ask_all(self, nodes: Sequence[str], question: Question[A]) -> Gathered[A]:
+        """Ask several nodes at once."""
+        return await gather_answers({node: self.ask(node, question) for node in nodes})
+
+    async def do(self, question: Question[A], who: str, *, is_noted: bool = True) -> A:
+        """Run a command of the tools for `who`. A change is recorded in the journal unless `is_noted` is False."""
+        found = await self.do_named(TABLE[type(question)].name, plain(question), who, is_noted=is_noted)
+        return convert(plain(found), answer_type(question))
+
+    async def ask_named(
+        self, node: str, question: str, given: Mapping[str, Any], within_s: float = 10.0
+    ) -> Any:
         self.asked.append((node, question, dict(given)))
         return self._answer(question, given)
 
-    async def ask_all(
+    async def ask_all_named(
         self, nodes: Sequence[str], question: str, given: Mapping[str, Any], within_s: float = 10.0
     ) -> dict[str, Any]:
         found: dict[str, Any] = {}
         for node in nodes:
             try:
-                found[node] = await self.ask(node, question, {**given, "node": node})
+                found[node] = await self.ask_named(node, question, {**given, "node": node})
             except GarrisonError as error:
                 found[node] = error
         return found
 
-    async def do(self, command: str, given: Mapping[str, Any], who: str, *, is_noted: bool = True) -> Any:
+    async def do_named(
+        self, command: str, given: Mapping[str, Any], who: str, *, is_noted: bool = True
+    ) -> Any:
         self.done.append((command, dict(given), who))
         return self._answer(command, given)
 

@@ -14,8 +14,10 @@ from garrison.api.security.accounts_serve import Accounts
 from garrison.cluster.journal.changes import Kind as Noted
 from garrison.cluster.status.known_nodes import KnownNode
 from garrison.config.home import Home
+from garrison.fabric.dispatcher import Gathered
 from garrison.ground.clock import Clock
 from garrison.ground.errors import Fault, GarrisonError
+from garrison.ground.questions import A, Question
 from garrison.registry.model import Agent
 from garrison.registry.status import AgentStatus
 from garrison.search.live import ListenerBuffer
@@ -95,20 +97,36 @@ class ClusterPort(Protocol):
         """The nodes that belong to the cluster but are down or unreachable."""
         ...
 
-    async def ask(self, node: str, question: str, given: Mapping[str, Any], within_s: float = 10.0) -> Any:
+    async def ask(self, node: str, question: Question[A]) -> A:
+        """Return the answer of `node`, which may be this one. Errors: `Refused`, `NodeAway`, `FabricError`."""
+        ...
+
+    async def ask_all(self, nodes: Sequence[str], question: Question[A]) -> Gathered[A]:
+        """Ask several nodes at once."""
+        ...
+
+    async def do(self, question: Question[A], who: str, *, is_noted: bool = True) -> A:
+        """Run a command of the tools for `who`. A change is recorded in the journal unless `is_noted` is False."""
+        ...
+
+    async def ask_named(
+        self, node: str, question: str, given: Mapping[str, Any], within_s: float = 10.0
+    ) -> Any:
         """Send a declared question to `node`, which may be this one, and return its answer.
 
         Errors: `Refused`, `NodeAway`, `FabricError`.
         """
         ...
 
-    async def ask_all(
+    async def ask_all_named(
         self, nodes: Sequence[str], question: str, given: Mapping[str, Any], within_s: float = 10.0
     ) -> dict[str, Any]:
         """Ask several nodes at once. The result keeps their order; a failed node has its error as the value."""
         ...
 
-    async def do(self, command: str, given: Mapping[str, Any], who: str, *, is_noted: bool = True) -> Any:
+    async def do_named(
+        self, command: str, given: Mapping[str, Any], who: str, *, is_noted: bool = True
+    ) -> Any:
         """Run a command of the node's tools and record it in the journal under `who`.
 
         `Refused` and the errors of the engine. A caller that repeats one order for many agents passes

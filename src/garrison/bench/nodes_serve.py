@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from garrison.bench.options import AGENT_PORT, CONSOLE_PORT, ENROLL_PORT, BenchmarkTarget
-from garrison.cluster.control.client import ask
+from garrison.cluster.control.client import exchange
 from garrison.config.internal import LOCAL_FILE
 from garrison.ground.errors import GarrisonError, Refused
 
@@ -85,7 +85,7 @@ class OwnNode:
             log = self.home / "logs/terminal.log"
             raise Refused(f"{self.name} did not start:\n{log.read_text(errors='replace')[-2000:]}")
         try:
-            return bool(ask(self.home, "status")["ready"])
+            return bool(exchange(self.home, "status")["ready"])
         except GarrisonError:
             return False
 

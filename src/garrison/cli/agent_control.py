@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from garrison.cli.stock_tool import print_log_line, print_worker_name, refuse_on_worker
-from garrison.cluster.control.client import NotRunning, ask, find_home
+from garrison.cluster.control.client import NotRunning, exchange, find_home
 from garrison.ground.errors import Refused
 
 TOOL = "agent_control"
@@ -118,12 +118,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def _run(options: ControlOptions, home: Path) -> int:
     if options.list:
-        print(list_text(options, ask(home, "agents", {"nodes": [], "statuses": []})), end="")
+        print(list_text(options, exchange(home, "agents", {"nodes": [], "statuses": []})), end="")
         return 0
     if options.info:
         return _info(options, home)
     if options.responses:
-        print(responses_text(ask(home, "responses")))
+        print(responses_text(exchange(home, "responses")))
         return 0
     return _send_command(options, home)
 
@@ -170,7 +170,7 @@ def _shown(agent: Mapping[str, Any]) -> str:
 
 def _info(options: ControlOptions, home: Path) -> int:
     try:
-        agent = ask(home, "agent", {"id": options.info.zfill(3)})
+        agent = exchange(home, "agent", {"id": options.info.zfill(3)})
     except Refused as error:
         if error.code != 1701:
             raise
@@ -248,7 +248,7 @@ def _send_command(options: ControlOptions, home: Path) -> int:
         if options.restart
         else ("scan_agent", _scan_words(target), 44)
     )
-    outcome = ask(home, command, {"id": target}, timeout_s=60.0)
+    outcome = exchange(home, command, {"id": target}, timeout_s=60.0)
     print_worker_name(TOOL, home)
     if target != "all" and outcome["missed"]:
         what = "restart agent" if options.restart else "restart syscheck on agent"
@@ -269,7 +269,7 @@ def _respond(options: ControlOptions, home: Path, target: str) -> int:
         return _fail(options, 0, "** Invalid argument combination.", with_help=True)
     try:
         wanted = {"id": target, "ip": options.block, "response": options.response}
-        outcome = ask(home, "respond", wanted, timeout_s=60.0)
+        outcome = exchange(home, "respond", wanted, timeout_s=60.0)
         print_worker_name(TOOL, home)
     except Refused as error:
         return _fail(options, 47, f"** {error.message}")

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from garrison.cli.stock_tool import print_worker_name
-from garrison.cluster.control.client import NotRunning, ask, find_home
+from garrison.cluster.control.client import NotRunning, exchange, find_home
 from garrison.ground.errors import Refused
 from garrison.ground.log import printable
 
@@ -99,14 +99,14 @@ def _run(options: argparse.Namespace, home: Path) -> str:
 
 
 def _groups(home: Path) -> str:
-    groups = ask(home, "groups")
+    groups = exchange(home, "groups")
     lines = [f"Groups ({len(groups)}):", *(f"  {group['name']} ({group['count']})" for group in groups)]
-    unassigned = sum(not row["groups"] for row in ask(home, "group_members"))
+    unassigned = sum(not row["groups"] for row in exchange(home, "group_members"))
     return "\n".join([*lines, f"Unassigned agents: {unassigned}."])
 
 
 def _agents(home: Path, group: str) -> str:
-    agents = ask(home, "group_agents", {"group": group})
+    agents = exchange(home, "group_agents", {"group": group})
     if not agents:
         return f"No agents found in group '{group}'."
     rows = [f"  ID: {agent['id']}  Name: {agent['name']}." for agent in agents]
@@ -114,12 +114,12 @@ def _agents(home: Path, group: str) -> str:
 
 
 def _files(home: Path, group: str) -> str:
-    files = ask(home, "group_files", {"group": group})
+    files = exchange(home, "group_files", {"group": group})
     width = max((len(file["name"]) for file in files), default=0) + 2
     rows = [f"  {file['name'].ljust(width)}[{file['md5']}]" for file in files]
     excluded = [
         f"  {printable(file['name'], 200)}: {printable(file['why'], 200)}"
-        for file in ask(home, "group_left_out", {"group": group})
+        for file in exchange(home, "group_left_out", {"group": group})
     ]
     if excluded:
         excluded.insert(0, f"{len(excluded)} files that agents do not receive:")
@@ -127,13 +127,13 @@ def _files(home: Path, group: str) -> str:
 
 
 def _show_group(home: Path, agent: str) -> str:
-    found = ask(home, "agent_groups", {"id": agent})
+    found = exchange(home, "agent_groups", {"id": agent})
     groups = ", ".join(found["groups"]) or "Null"
     return f"The agent '{found['name']}' with ID '{agent}' belongs to groups: {groups}."
 
 
 def _show_sync(home: Path, agent: str) -> str:
-    synced = ask(home, "group_synced", {"id": agent})["synced"]
+    synced = exchange(home, "group_synced", {"id": agent})["synced"]
     return f"Agent '{agent}' is {'' if synced else 'not '}synchronized. "
 
 
@@ -172,7 +172,7 @@ def _remove(options: argparse.Namespace, home: Path, agent: str | None, group: s
 
 def _change(home: Path, command: str, given: dict[str, Any]) -> Any:
     """Send a command that changes something; return the node's answer. A worker's name is printed."""
-    answer = ask(home, command, given)
+    answer = exchange(home, command, given)
     print_worker_name("agent_groups", home)
     return answer
 

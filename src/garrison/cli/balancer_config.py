@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from garrison.cluster.balance.proxy_conf import BalancedNode, Balancing, haproxy_conf, nginx_conf
-from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home
+from garrison.cluster.control.client import NotRunning, add_home_option, exchange, find_home
 from garrison.ground.errors import Refused
 
 
@@ -48,7 +48,7 @@ def run(arguments: argparse.Namespace) -> int:
         folder=Path(arguments.folder).absolute(),
     )
     try:
-        nodes = [BalancedNode(**row) for row in ask(find_home(arguments.home), "balanced_nodes")]
+        nodes = [BalancedNode(**row) for row in exchange(find_home(arguments.home), "balanced_nodes")]
         print((nginx_conf if arguments.kind == "nginx" else haproxy_conf)(nodes, settings), end="")
     except (NotRunning, Refused) as error:
         print(f"ERROR: {error}", file=sys.stderr)

@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from garrison.cluster.control.client import NotRunning, ask, find_home
+from garrison.cluster.control.client import NotRunning, exchange, find_home
 from garrison.config.load import load_agent, load_kind, load_manager
 from garrison.ground import version
 from garrison.ground.errors import ConfigError, Refused, StoreError
@@ -223,7 +223,7 @@ def reload(service: Service, as_json: bool) -> int:
         _print_json(as_json, [{"daemon": part, "status": "running"} for part in service.parts])
         return 0
     try:
-        outcome = ask(service.home, "reload", timeout_s=60.0)
+        outcome = exchange(service.home, "reload", timeout_s=60.0)
     except (Refused, NotRunning) as error:
         print_line(f"Reload failed: {error}")
         return 1
@@ -244,7 +244,7 @@ def status(service: Service, as_json: bool) -> int:
     runs = dict.fromkeys(service.parts, running_pid(service) is not None)
     if service.kind == "node" and any(runs.values()):
         with contextlib.suppress(NotRunning, Refused):
-            runs = {row["name"]: row["running"] for row in ask(service.home, "status")["parts"]}
+            runs = {row["name"]: row["running"] for row in exchange(service.home, "status")["parts"]}
     for part, is_running in runs.items():
         if not as_json:
             print(f"{part} is running..." if is_running else f"{part} not running...")
@@ -342,7 +342,7 @@ def _wait_ready(
                 return True
         else:
             with contextlib.suppress(NotRunning, Refused):
-                status = ask(service.home, "status", timeout_s=5.0)
+                status = exchange(service.home, "status", timeout_s=5.0)
                 if status["ready"]:
                     return True
                 if text := missing_members_text(status["awaits"], time.time() - began):

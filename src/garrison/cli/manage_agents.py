@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from garrison.cli.stock_tool import print_log_line, print_worker_name, refuse_on_worker
-from garrison.cluster.control.client import NotRunning, ask, find_home
+from garrison.cluster.control.client import NotRunning, exchange, find_home
 from garrison.ground import version
 from garrison.ground.errors import Refused
 
@@ -139,13 +139,15 @@ def _run(options: ManageOptions, home: Path) -> int:
 
 def _change(home: Path, command: str, given: dict[str, Any]) -> Any:
     """Send a command that changes something; return the node's answer. A worker's name is printed."""
-    answer = ask(home, command, given)
+    answer = exchange(home, command, given)
     print_worker_name(TOOL, home)
     return answer
 
 
 def _list_text(home: Path) -> str:
-    agents = [agent for agent in ask(home, "agents", {"nodes": [], "statuses": []}) if agent["id"] != "000"]
+    agents = [
+        agent for agent in exchange(home, "agents", {"nodes": [], "statuses": []}) if agent["id"] != "000"
+    ]
     if not agents:
         return "\n** No agent available. You need to add one first.\n"
     rows = [f"   ID: {agent['id']}, Name: {agent['name']}, IP: {agent['ip']}\n" for agent in agents]
@@ -154,7 +156,7 @@ def _list_text(home: Path) -> str:
 
 def _extract(options: ManageOptions, home: Path) -> int:
     try:
-        line = ask(home, "agent_line", {"id": options.extract.zfill(3)})["line"]
+        line = exchange(home, "agent_line", {"id": options.extract.zfill(3)})["line"]
     except Refused:
         text = f"Invalid ID '{options.extract}' given. ID is not present."
         print(_json_error(70, text) if options.json else f"** {text}")

@@ -17,6 +17,7 @@ from garrison.cluster.status.known_nodes_store import KnownNodes
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.fabric.client import EngineLink
+from garrison.fabric.dispatcher import Dispatcher
 from garrison.fabric.lease import Lease
 from garrison.fabric.presence import Presence
 from garrison.ground.errors import Refused
@@ -34,6 +35,7 @@ class CommandDependencies:
     config: ManagerConfig
     host_name: str
     link: EngineLink
+    dispatcher: Dispatcher
     lease: Lease
     presence: Presence
     registry: Registry

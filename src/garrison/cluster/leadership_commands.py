@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import asdict
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from garrison.cluster import roles as membership
@@ -12,10 +11,13 @@ from garrison.cluster.control import arguments
 from garrison.cluster.control.arguments import Arguments
 from garrison.cluster.control.master_only import MasterOnly
 from garrison.cluster.control.server import Command
+from garrison.cluster.questions.failover import ListTerms
+from garrison.fabric.dispatcher import handler
 from garrison.fabric.lease import LEASE_S
-from garrison.fabric.terms import read_terms
+from garrison.fabric.terms import MasterTerm, read_terms
 from garrison.ground.clock import Clock
 from garrison.ground.errors import Refused
+from garrison.ground.questions import plain
 
 HAND_OVER_WITHIN_S = LEASE_S
 """Time for the next master to take over. Halved, a hand-over is reported as failed too early; doubled, a tool waits for
@@ -35,7 +37,7 @@ class LeadershipCommands:
 
     def table(self) -> Mapping[str, Command]:
         """Return the commands for tools on this host, by name."""
-        return {"step_down": self.step_down, "promote": self.promote, "terms": self.terms}
+        return {"step_down": self.step_down, "promote": self.promote}
 
     def serve_nodes(self) -> None:
         """Register the commands that other nodes may call."""
@@ -57,8 +59,12 @@ class LeadershipCommands:
         return await self._master.do("promote", given, self._promote_here, HAND_OVER_WITHIN_S + 5.0)
 
     async def terms(self, given: Arguments) -> Any:
-        """Return the last terms, the newest first."""
-        return [asdict(term) for term in await read_terms(self._deps.link)]
+        """Return the terms as plain values."""
+        return plain(await self._terms(ListTerms()))
+
+    @handler
+    async def _terms(self, asked: ListTerms) -> Sequence[MasterTerm]:
+        return await read_terms(self._deps.link)
 
     async def _step_down_here(self, given: Arguments) -> dict[str, str]:
         former = self._require_lease()

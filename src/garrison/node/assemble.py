@@ -22,7 +22,7 @@ from garrison.cluster.balance.serve import Balancer, BalancerDependencies
 from garrison.cluster.control.delivery_client import Delivery
 from garrison.cluster.control.master_only import MasterOnly
 from garrison.cluster.control.master_proxy import MasterProxy
-from garrison.cluster.control.server import ControlServer
+from garrison.cluster.control.server import CommandSet, ControlServer, as_command
 from garrison.cluster.drain.commands import neighbors
 from garrison.cluster.drain.serve import Draining
 from garrison.cluster.drain.store import DrainMarks
@@ -42,6 +42,7 @@ from garrison.config.home import Home
 from garrison.config.load import Loaded
 from garrison.config.model import ManagerConfig
 from garrison.config.sections.cluster import EVERYWHERE
+from garrison.fabric.dispatcher import Dispatcher
 from garrison.fabric.engine.conf import replicas
 from garrison.fabric.engine.process import Engine, own_member
 from garrison.fabric.gateway.server import Gateway
@@ -52,6 +53,7 @@ from garrison.fabric.peers_client import EnginePeers
 from garrison.fabric.presence import Presence
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
+from garrison.ground.questions import Via
 from garrison.ground.tasks import Stop
 from garrison.node.agent_coordinator import AgentCoordinator
 from garrison.node.agent_services import make_agent_server, make_enrollment
@@ -142,6 +144,7 @@ class Node:
         self.registry.suspended = self._enrollment_block
         is_candidate = config.cluster.node_type == "master" or config.cluster.disabled
         self.lease = Lease(link, clock, instance, is_candidate=is_candidate, stream_leaders=LEADER_STREAMS)
+        self.dispatcher = Dispatcher(link, self.lease, clock)
         quiet_s = float(config.internal.remoted_shared_reload_s)
         self.shared = SharedFiles(link, home.root, clock, self.lease.is_held, entropy, quiet_s)
         self.known_nodes = KnownNodes(link, self.presence, clock, home.known_nodes, self.lease.is_held)
@@ -344,8 +347,12 @@ class Node:
         deps = command_dependencies(self)
         self.journal = JournalCommands(deps, Journal(self.link, self.entropy), clock)
         self.backup = BackupCommands(deps, clock, may_write=not self.is_restricted)
-        command_sets = make_command_sets(self, deps)
+        owners = make_command_sets(self, deps)
+        self.dispatcher.add(*owners)
+        command_sets = [each for each in owners if isinstance(each, CommandSet)]
         unnoted = {name: command for each in command_sets for name, command in each.table().items()}
+        for name, kind in self.dispatcher.served(Via.SOCKET).items():
+            unnoted[name] = as_command(self.dispatcher, kind)
         commands = self.journal.recording(unnoted)
         self.control = ControlServer(self.home.control_socket, commands)
         self.alert_search = AlertSearch(self.link, self.home.logs)

@@ -8,7 +8,6 @@ from garrison.cluster.agent_commands import AgentCommands
 from garrison.cluster.agent_order_commands import AgentOrderCommands
 from garrison.cluster.balance.commands import BalanceCommands
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.control.server import CommandSet
 from garrison.cluster.drain.commands import DrainCommands
 from garrison.cluster.drift.commands import DriftCommands
 from garrison.cluster.drift.file_commands import FileCommands
@@ -35,6 +34,7 @@ def command_dependencies(node: Node) -> CommandDependencies:
         config=node.config,
         host_name=node.host_name,
         link=node.link,
+        dispatcher=node.dispatcher,
         lease=node.lease,
         presence=node.presence,
         registry=node.registry,
@@ -50,7 +50,7 @@ def command_dependencies(node: Node) -> CommandDependencies:
     )
 
 
-def make_command_sets(node: Node, deps: CommandDependencies) -> tuple[CommandSet, ...]:
+def make_command_sets(node: Node, deps: CommandDependencies) -> tuple[object, ...]:
     """Return the commands of every topic."""
     clock, entropy = node.clock, node.entropy
     leadership = LeadershipCommands(deps, clock)

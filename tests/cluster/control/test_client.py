@@ -10,17 +10,17 @@ from pathlib import Path
 import pytest
 
 from garrison.cli.main import main
-from garrison.cluster.control.client import SOCKET, NotRunning, ask
+from garrison.cluster.control.client import SOCKET, NotRunning, exchange
 from garrison.ground.unix_path import short_socket_path
 
 
 def test_a_folder_that_is_no_home_and_a_node_that_does_not_run(tmp_path: Path) -> None:
     with pytest.raises(NotRunning, match="is no home folder of a node: give --home, or set GARRISON_HOME"):
-        ask(tmp_path, "status")
+        exchange(tmp_path, "status")
     (tmp_path / "etc").mkdir()
     (tmp_path / "etc/ossec.conf").touch()
     with pytest.raises(NotRunning, match=f"does not run here: {tmp_path}/bin/garrison-control start"):
-        ask(tmp_path, "status")
+        exchange(tmp_path, "status")
 
 
 @pytest.mark.parametrize("words", [["restore", "x"], ["import-keys", "x"], ["import-home", "x"], ["cluster", "config", "push", "x"]])  # fmt: skip
@@ -51,5 +51,5 @@ def test_texts_of_peers_in_an_answer_command_no_terminal(tmp_path: Path) -> None
 
         thread = threading.Thread(target=serve)
         thread.start()
-        assert ask(tmp_path, "nodes") == [{"name": r"a\x1b[2J\x9b1m", "text": "two\n\tlines"}, 5, None]
+        assert exchange(tmp_path, "nodes") == [{"name": r"a\x1b[2J\x9b1m", "text": "two\n\tlines"}, 5, None]
         thread.join()

@@ -66,7 +66,7 @@ async def _add(call: Call, api: Api, name: str, ip: str, **more: Any) -> Answer:
     if ip != "any" and not _is_address(ip):
         raise failure(1706, f"'{ip[:60]}' is neither an address nor a network nor any")
     try:
-        made = await api.cluster.do("add_agent", {"name": name, "ip": ip, **more}, call.who)
+        made = await api.cluster.do_named("add_agent", {"name": name, "ip": ip, **more}, call.who)
     except Refused as error:
         code = REGISTRY_CODES.get(error.code, error.code)
         if error.code == 9005:
@@ -106,7 +106,7 @@ async def delete(call: Call, api: Api) -> Answer:
             else:
                 given = {"id": identity, "purge": call["purge"]}
                 try:
-                    await api.cluster.do("remove_agent", given, call.who, is_noted=False)
+                    await api.cluster.do_named("remove_agent", given, call.who, is_noted=False)
                     gone.append(identity)
                 except Refused as error:
                     failures.add(identity, REGISTRY_CODES.get(error.code, 1757))
@@ -142,7 +142,7 @@ async def _assign(
         return False
     options = {"id": row.agent.id, "group": group, "replace": call["force_single_group"]}
     try:
-        await api.cluster.do("assign_group", options, call.who, is_noted=is_noted)
+        await api.cluster.do_named("assign_group", options, call.who, is_noted=is_noted)
     except Refused as error:
         failures.add(row.agent.id, error.code if error.code in (1701, 1737, 1751, 1752) else 1752)
         return False
@@ -188,7 +188,7 @@ async def _unassign(call: Call, api: Api, row: AgentRow, group: str, *, is_noted
         return 1745
     try:
         options = {"id": row.agent.id, "group": group}
-        await api.cluster.do("unassign_group", options, call.who, is_noted=is_noted)
+        await api.cluster.do_named("unassign_group", options, call.who, is_noted=is_noted)
     except Refused as error:
         return error.code if error.code in (1701, 1734) else 1734
     return 0

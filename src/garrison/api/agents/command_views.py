@@ -109,7 +109,7 @@ async def _send(
             failures.add(row.agent.id, 1703 if row.is_manager else 1707)
     async with recorded(call, api, kind, response_of(arguments)) as done:
         for some in batched(active, MAX_AGENTS_PER_COMMAND):
-            answer = await api.cluster.do(command, {"ids": some, **arguments}, call.who, is_noted=False)
+            answer = await api.cluster.do_named(command, {"ids": some, **arguments}, call.who, is_noted=False)
             reached = set(answer["reached"])
             done += [identity for identity in some if identity in reached]
     for identity in set(active).difference(done):
@@ -183,7 +183,7 @@ async def live_config(call: Call, api: Api) -> Answer:
     demand_pair(component, configuration)
     if row.is_manager:
         given = {"component": component, "configuration": configuration}
-        return envelope.data_result(await api.cluster.ask(api.cluster.name, "live_config", given))
+        return envelope.data_result(await api.cluster.ask_named(api.cluster.name, "live_config", given))
     if row.state != "active":
         raise failure(1740)
     if component not in _MODULES:
@@ -196,7 +196,7 @@ async def _answer(api: Api, call: Call, identity: str, target: str, question: st
     """The agent's answer unchanged; error 1117 without an answer."""
     given = {"id": identity, "target": target, "payload": question}
     try:
-        return str((await api.cluster.do("request_agent", given, call.who))["answer"])
+        return str((await api.cluster.do_named("request_agent", given, call.who))["answer"])
     except (FabricError, Refused) as error:
         raise failure(1117, f"the agent did not answer: {error}") from error
 
@@ -259,7 +259,7 @@ async def _statistics(api: Api, call: Call, identity: str, component: str) -> An
 async def _own_collector_statistics(api: Api) -> Answer:
     """The statistics of this node's log collector, which reads no files."""
     given = {"daemons_list": [DAEMONS[0]]}
-    daemon = (await api.cluster.ask(api.cluster.name, "daemon_stats", given))["items"][0]
+    daemon = (await api.cluster.ask_named(api.cluster.name, "daemon_stats", given))["items"][0]
     began, now = (daemon[name].replace("+00:00", "Z") for name in ("uptime", "timestamp"))
     return {
         "global": {"start": began, "end": now, "files": []},

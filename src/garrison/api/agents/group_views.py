@@ -61,7 +61,7 @@ async def add(call: Call, api: Api) -> Answer:
     call.rights.demand("group:create")
     if name in RESERVED:
         raise failure(1713, f"'{name}' is the name of a file in the folder that holds the groups")
-    await api.cluster.do("add_group", {"group": name}, call.who)
+    await api.cluster.do_named("add_group", {"group": name}, call.who)
     return envelope.message_result(f"The group {name} was made")
 
 
@@ -77,7 +77,7 @@ async def delete(call: Call, api: Api) -> Answer:
         try:
             if name == "default":
                 raise Refused("", 1712)
-            await api.cluster.do("remove_group", {"group": name}, call.who)
+            await api.cluster.do_named("remove_group", {"group": name}, call.who)
             done.append(name)
         except Refused as error:
             failures.add(name, error.code if error.code in (1710, 1712) else 1757)

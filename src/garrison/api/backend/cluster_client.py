@@ -23,10 +23,12 @@ from garrison.cluster.control.master_only import MasterOnly
 from garrison.cluster.control.server import CALLER, Command
 from garrison.cluster.journal.changes import Kind as Noted
 from garrison.cluster.status.known_nodes import KnownNode
+from garrison.fabric.dispatcher import Gathered
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, Fault, GarrisonError, PeerError, Refused, RuleError
 from garrison.ground.garbage import no_collection
 from garrison.ground.log import printable
+from garrison.ground.questions import TABLE, A, Question, answer_type, convert, plain
 from garrison.pipeline.logtest import BadRequest, Process, read_request
 from garrison.pipeline.logtest_server import LogTestServer
 from garrison.shared.manifest import kind_of
@@ -104,7 +106,22 @@ class ApiCluster:
         """The nodes that belong to the cluster but do not run."""
         return self._parts.known_nodes.absent()
 
-    async def ask(self, node: str, question: str, given: Mapping[str, Any], within_s: float = 10.0) -> Any:
+    async def ask(self, node: str, question: Question[A]) -> A:
+        """Return the answer of `node`, which may be this one. Errors: `Refused`, `NodeAway`, `FabricError`."""
+        return await self._parts.dispatcher.ask(node, question)
+
+    async def ask_all(self, nodes: Sequence[str], question: Question[A]) -> Gathered[A]:
+        """Ask several nodes at once."""
+        return await self._parts.dispatcher.ask_all(nodes, question)
+
+    async def do(self, question: Question[A], who: str, *, is_noted: bool = True) -> A:
+        """Run a command of the tools for `who`. A change is recorded in the journal unless `is_noted` is False."""
+        found = await self.do_named(TABLE[type(question)].name, plain(question), who, is_noted=is_noted)
+        return convert(plain(found), answer_type(question))
+
+    async def ask_named(
+        self, node: str, question: str, given: Mapping[str, Any], within_s: float = 10.0
+    ) -> Any:
         """Send a question to the node and return its answer."""
         if node == self.name:
             return await self._answers.answer(question, given)
@@ -115,21 +132,23 @@ class ApiCluster:
         except (ValueError, RecursionError) as error:
             raise FabricError(f"the answer of node {printable(node)} is not JSON") from error
 
-    async def ask_all(
+    async def ask_all_named(
         self, nodes: Sequence[str], question: str, given: Mapping[str, Any], within_s: float = 10.0
     ) -> dict[str, Any]:
         """The answers of several nodes, or their errors."""
 
         async def one(node: str) -> Any:
             try:
-                return await self.ask(node, question, given, within_s)
+                return await self.ask_named(node, question, given, within_s)
             except GarrisonError as error:
                 return error
 
         found = await asyncio.gather(*(one(node) for node in nodes))
         return dict(zip(nodes, found, strict=True))
 
-    async def do(self, command: str, given: Mapping[str, Any], who: str, *, is_noted: bool = True) -> Any:
+    async def do_named(
+        self, command: str, given: Mapping[str, Any], who: str, *, is_noted: bool = True
+    ) -> Any:
         """Run a command of the tools and record it in the journal."""
         commands = self._commands if is_noted else self._unnoted
         return await commands[command]({**given, CALLER: who})

@@ -36,7 +36,7 @@ async def commands(call: Call, api: Api) -> Answer:
     body, way = call.body, call.body.get("way", "package")
     _check_options(body, way, api)
     reveals = bool(body.get("reveal"))
-    known = await api.cluster.ask(api.cluster.name, "enrollment", {"reveal": reveals})
+    known = await api.cluster.ask_named(api.cluster.name, "enrollment", {"reveal": reveals})
     password = _password(body, known, reveals) if way != "key" else None
     nodes = _fallback_nodes(call, api, is_wanted=bool(body.get("fallbacks")))
     others = fallbacks(nodes, body["address"], known["agent_port"])
@@ -111,14 +111,14 @@ async def _trust(api: Api, addresses: Sequence[str]) -> EnrollmentTrust:
     asked = [node.name for node in nodes if node.can_enroll]
     given = {"addresses": list(addresses)}
     return trust(
-        nodes, addresses, await api.cluster.ask_all(asked, "enrollment_trust", given, TRUST_WITHIN_S)
+        nodes, addresses, await api.cluster.ask_all_named(asked, "enrollment_trust", given, TRUST_WITHIN_S)
     )
 
 
 async def trusted(call: Call, api: Api) -> Answer:
     """The certificates by which agents recognize this cluster, or the reason why there are none."""
     call.rights.demand("agent:create")
-    known = await api.cluster.ask(api.cluster.name, "enrollment", {"reveal": False})
+    known = await api.cluster.ask_named(api.cluster.name, "enrollment", {"reveal": False})
     nodes = _fallback_nodes(call, api, is_wanted=call["fallbacks"])
     addresses = (call["address"], *fallbacks(nodes, call["address"], known["agent_port"]))
     return envelope.data_result(asdict(await _trust(api, addresses)))
@@ -142,7 +142,7 @@ async def reach(call: Call, api: Api) -> Answer:
     """Test whether this node reaches an address on the ports for agents."""
     call.rights.demand("agent:create")
     return envelope.data_result(
-        await api.cluster.ask(api.cluster.name, "reach", {"address": call["address"]})
+        await api.cluster.ask_named(api.cluster.name, "reach", {"address": call["address"]})
     )
 
 

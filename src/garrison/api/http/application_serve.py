@@ -205,7 +205,7 @@ class Application:
     async def _metrics(self, call: Call) -> ApiReply:
         """The metrics of this node and of its API."""
         call.rights.demand("manager:read")
-        report = await self.api.cluster.ask(self.api.cluster.name, "metrics", {})
+        report = await self.api.cluster.ask_named(self.api.cluster.name, "metrics", {})
         counted = self.counters
         own = metrics.api_metrics(
             counted.answers,

@@ -37,7 +37,7 @@ async def run_command(call: Call, api: Api, command: str, given: Mapping[str, An
     """Run a command and return its answer. A refusal without a number becomes status 400, because the caller must
     act."""
     try:
-        return await api.cluster.do(command, given, call.who)
+        return await api.cluster.do_named(command, given, call.who)
     except Refused as error:
         if error.code != 1000:
             raise

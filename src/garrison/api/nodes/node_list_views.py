@@ -54,7 +54,7 @@ def ask_nodes(question: str, actions: str, make: Callable[[str, Any], Answer], t
         demand_cluster(api)
         failures = Failures()
         nodes = _chosen_nodes(call, api, actions, failures)
-        found = await api.cluster.ask_all([each.name for each in nodes], question, {})
+        found = await api.cluster.ask_all_named([each.name for each in nodes], question, {})
         made = []
         for name, said in found.items():
             if isinstance(said, GarrisonError):
@@ -95,7 +95,7 @@ async def health(call: Call, api: Api) -> Answer:
     names = [each.name for each in _chosen_nodes(call, api, "cluster:read", failures)]
     if not names:
         return envelope.list_result([], failures, NODES)
-    reports = (await api.cluster.do("health", {"nodes": names}, call.who))["nodes"]
+    reports = (await api.cluster.do_named("health", {"nodes": names}, call.who))["nodes"]
     by_name = sorted(reports, key=lambda report: str(report["name"]))
     return envelope.list_result([health_item(each) for each in by_name], failures, NODES)
 
@@ -160,7 +160,7 @@ async def local_config(call: Call, api: Api) -> Answer:
     """The cluster section of the called node."""
     demand_cluster(api)
     call.rights.demand("cluster:read", node_facts(api.cluster.name))
-    found = await api.cluster.ask(
+    found = await api.cluster.ask_named(
         api.cluster.name, "live_config", {"component": "com", "configuration": "cluster"}
     )
     return envelope.list_result([found], None, result_texts("configurations", "were returned"))
@@ -176,12 +176,12 @@ async def restart_nodes(call: Call, api: Api) -> Answer:
     ordered = [name for name in chosen if name != api.cluster.name]
     if chosen:
         await api.cluster.note("restart asked", ", ".join(chosen), call.who)
-    found = await api.cluster.ask_all(ordered, "restart", {})
+    found = await api.cluster.ask_all_named(ordered, "restart", {})
     done = [name for name, said in found.items() if not isinstance(said, GarrisonError)]
     for name in set(ordered) - set(done):
         failures.add(name, 3023)
     if api.cluster.name in chosen:
-        await api.cluster.ask(api.cluster.name, "restart", {})
+        await api.cluster.ask_named(api.cluster.name, "restart", {})
         done.append(api.cluster.name)
     return envelope.list_result(sorted(done), failures, texts)
 
@@ -217,7 +217,7 @@ async def ruleset_synced(call: Call, api: Api) -> Answer:
     infos = _chosen_nodes(call, api, "cluster:read", failures)
     master = next((each.name for each in api.cluster.nodes() if each.type == "master"), None)
     asked = dict.fromkeys([*(each.name for each in infos), *([master] if master else [])])
-    found = await api.cluster.ask_all(list(asked), "ruleset_digest", {})
+    found = await api.cluster.ask_all_named(list(asked), "ruleset_digest", {})
     truth = found.get(master) if master is not None else None
     items = []
     for each in infos:

@@ -100,7 +100,7 @@ def _missing_node(node: str, what: str, code: int = 1730) -> Answer:
 
 async def _ask(api: Api, node: str, question: str, given: Mapping[str, Any], what: str) -> Answer | ApiReply:
     try:
-        found = CheckedAnswer(await api.cluster.ask(node, question, given))
+        found = CheckedAnswer(await api.cluster.ask_named(node, question, given))
     except FabricError:
         if node == api.cluster.name:
             raise
@@ -129,7 +129,7 @@ def live_config_of(is_manager: bool) -> Handler:
         if node not in node_names(api):
             return _missing_node(node, "configurations")
         given = {"component": call["component"], "configuration": call["configuration"]}
-        found = await api.cluster.ask(node, "live_config", given)
+        found = await api.cluster.ask_named(node, "live_config", given)
         return envelope.list_result(
             [found] if found else [], None, result_texts("configurations", "were returned")
         )
@@ -159,7 +159,7 @@ def configuration_upload(is_manager: bool) -> Handler:
             failures.add(node, 1124, "\n".join(map(str, refused[:20])))
             return envelope.list_result([], failures, texts)
         try:
-            await api.cluster.ask(node, "set_configuration", {"text": text}, 60.0)
+            await api.cluster.ask_named(node, "set_configuration", {"text": text}, 60.0)
         except GarrisonError as error:
             found = translated(error)
             if isinstance(error, FabricError) and not isinstance(error, ApiError):
@@ -208,7 +208,7 @@ async def restart_own(call: Call, api: Api) -> Answer:
     call.rights.demand("manager:read")
     call.rights.demand("manager:restart")
     await api.cluster.note("restart asked", api.cluster.name, call.who)
-    await api.cluster.ask(api.cluster.name, "restart", {})
+    await api.cluster.ask_named(api.cluster.name, "restart", {})
     return envelope.list_result([api.cluster.name], None, result_texts("nodes", "were told to restart"))
 
 
@@ -219,7 +219,7 @@ def reload_own() -> Handler:
         call.rights.demand("manager:read")
         call.rights.demand("manager:restart")
         texts = result_texts("nodes", "were reloaded")
-        found = CheckedAnswer(await api.cluster.ask(api.cluster.name, "reload", {}, 60.0))
+        found = CheckedAnswer(await api.cluster.ask_named(api.cluster.name, "reload", {}, 60.0))
         return envelope.list_result([reload_item(api.cluster.name, found.items)], None, texts)
 
     return answer
@@ -238,7 +238,7 @@ async def liveness(call: Call, api: Api) -> dict[str, Any]:
 async def readiness(call: Call, api: Api) -> dict[str, Any]:
     """Answer a readiness check of a load balancer. Error 503 gives the reasons why the node takes no agents."""
     call.rights.demand("manager:read")
-    reasons = (await api.cluster.ask(api.cluster.name, "readiness", {}))["reasons"]
+    reasons = (await api.cluster.ask_named(api.cluster.name, "readiness", {}))["reasons"]
     if reasons:
         raise ApiError(
             503, f"the node takes no agents: {'; '.join(map(str, reasons))}", title="Service Unavailable"

@@ -81,7 +81,7 @@ async def _asked_logtest(api: Api, request: Item) -> Item:
     node."""
     master = next((each.name for each in api.cluster.nodes() if each.type == "master"), api.cluster.name)
     given = {"version": 1, "origin": {"name": "api", "module": "api"}, **request}
-    found = await api.cluster.ask(master, "logtest", given, 30.0)
+    found = await api.cluster.ask_named(master, "logtest", given, 30.0)
     if not isinstance(found, dict):
         raise FabricError("the log test answered in an unknown format")
     return found

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 from garrison.cli.backup.archive_store import GROUPS, HISTORY, KEYS, write_archive
-from garrison.cluster.control.client import NotRunning, add_home_option, answer_of, ask, find_home
+from garrison.cluster.control.client import NotRunning, add_home_option, answer_named, exchange, find_home
 from garrison.config.home import Home
 from garrison.ground.errors import Refused, StoreError
 from garrison.shared.local_store import LocalStore
@@ -34,7 +34,7 @@ def run(options: argparse.Namespace) -> int:
     if path.exists() and not options.force:
         print(f"ERROR: {path} exists already: give --force to overwrite it", file=sys.stderr)
         return 1
-    registry = answer_of(options.home, "export_registry", timeout_s=120.0)
+    registry = answer_named(options.home, "export_registry", timeout_s=120.0)
     if registry is None:
         return 1
     try:
@@ -52,7 +52,7 @@ def run(options: argparse.Namespace) -> int:
 def _history(root: Path) -> dict[str, bytes]:
     """Return the history; empty after an error, because agents and files matter more."""
     try:
-        history = {name: ask(root, command) for name, command in _HISTORY.items()}
+        history = {name: exchange(root, command) for name, command in _HISTORY.items()}
     except (Refused, NotRunning) as error:
         print(f"WARNING: the backup has no history: {error}", file=sys.stderr)
         return {}

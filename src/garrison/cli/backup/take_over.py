@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from garrison.cluster.control.client import NotRunning, ask
+from garrison.cluster.control.client import NotRunning, exchange
 from garrison.config.home import Home
 from garrison.config.load import load_manager
 from garrison.ground.errors import Refused, StoreError
@@ -53,7 +53,7 @@ def take_over(
     """Import the files, then the agents with their groups. Only on the master's host. `is_tried` changes nothing."""
     done = TakeoverReport()
     if is_running(root):
-        role = ask(root, "role")
+        role = exchange(root, "role")
         if role["type"] != "master":
             raise Refused(f"Run this on the master's host: {role['master_address']}", 3013)
     place_files(root, files, done, is_tried=is_tried)
@@ -69,7 +69,7 @@ def is_running(root: Path) -> bool:
     Raises `NotRunning` for a stopped node with a registry, because only a running node knows the master.
     """
     try:
-        ask(root, "role")
+        exchange(root, "role")
     except NotRunning:
         home = Home(root)
         if not home.conf.is_file() or home.registry_view.exists():
@@ -120,7 +120,7 @@ def _wait_for_groups(root: Path, takeover: Takeover) -> None:
     """Wait until the node has seen the new group folders."""
     wanted = _groups_of(takeover)
     deadline = time.monotonic() + GROUPS_TIMEOUT_S
-    while wanted - {row["name"] for row in ask(root, "groups")}:
+    while wanted - {row["name"] for row in exchange(root, "groups")}:
         if time.monotonic() > deadline:
             raise StoreError(
                 str(root / "etc/shared"), "the node does not see the groups' folders; see its log"
@@ -143,7 +143,7 @@ def take_agents(root: Path, takeover: Takeover, done: TakeoverReport, *, is_trie
         _wait_for_groups(root, takeover)
     stage_takeover(home, takeover)
     try:
-        report = ask(root, "take_over", {"is_tried": is_tried}, timeout_s=IMPORT_TIMEOUT_S)
+        report = exchange(root, "take_over", {"is_tried": is_tried}, timeout_s=IMPORT_TIMEOUT_S)
     except (NotRunning, Refused):
         drop_takeover(home)
         raise

@@ -10,7 +10,7 @@ from typing import Any
 
 from garrison.cli.cluster.tables import table
 from garrison.cli.time_text import utc_text
-from garrison.cluster.control.client import add_home_option, answer_of
+from garrison.cluster.control.client import add_home_option, answer_named
 from garrison.config.pushed import MAX_BYTES, SECTIONS
 from garrison.ground.log import printable
 
@@ -85,7 +85,7 @@ def _push(options: argparse.Namespace) -> int:
         "dry_run": options.dry_run,
         "nodes": options.nodes,
     }
-    answer = answer_of(options.home, "config_push", arguments, timeout_s=PUSH_TIMEOUT_S)
+    answer = answer_named(options.home, "config_push", arguments, timeout_s=PUSH_TIMEOUT_S)
     return _print_outcome(answer, is_dry_run=options.dry_run)
 
 
@@ -97,7 +97,7 @@ def _read(name: str) -> str:
 def _remove(options: argparse.Namespace) -> int:
     arguments = {"text": "", "remove": True, "nodes": options.nodes, "message": options.message}
     return _print_outcome(
-        answer_of(options.home, "config_push", arguments, timeout_s=PUSH_TIMEOUT_S), is_dry_run=False
+        answer_named(options.home, "config_push", arguments, timeout_s=PUSH_TIMEOUT_S), is_dry_run=False
     )
 
 
@@ -106,7 +106,7 @@ def _rollback(options: argparse.Namespace) -> int:
     if options.message:
         arguments["message"] = options.message
     return _print_outcome(
-        answer_of(options.home, "config_rollback", arguments, timeout_s=PUSH_TIMEOUT_S), is_dry_run=False
+        answer_named(options.home, "config_rollback", arguments, timeout_s=PUSH_TIMEOUT_S), is_dry_run=False
     )
 
 
@@ -128,7 +128,7 @@ def _print_outcome(answer: dict[str, Any] | None, *, is_dry_run: bool) -> int:
 
 
 def _history(options: argparse.Namespace) -> int:
-    versions = answer_of(options.home, "config_history")
+    versions = answer_named(options.home, "config_history")
     if versions is None:
         return 1
     if options.json:
@@ -152,7 +152,7 @@ def _history(options: argparse.Namespace) -> int:
 
 
 def _show(options: argparse.Namespace) -> int:
-    version = answer_of(
+    version = answer_named(
         options.home, "config_show", {} if options.version is None else {"version": options.version}
     )
     if version is None:
@@ -170,7 +170,7 @@ def _show(options: argparse.Namespace) -> int:
 
 def _diff(options: argparse.Namespace) -> int:
     arguments = {name: number for name in ("old", "new") if (number := getattr(options, name)) is not None}
-    answer = answer_of(options.home, "config_diff", arguments)
+    answer = answer_named(options.home, "config_diff", arguments)
     if answer is None:
         return 1
     print(answer["text"] or "The two versions are the same.")

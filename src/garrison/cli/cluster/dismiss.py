@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cluster.control.client import add_home_option, answer_of
+from garrison.cluster.control.client import add_home_option, answer_named
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -15,7 +15,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Return 1 when the node runs, is an engine member or is unknown, and when no node answers here."""
-    answer = answer_of(options.home, "dismiss", {"node": options.node})
+    answer = answer_named(options.home, "dismiss", {"node": options.node})
     if answer is None:
         return 1
     print(f"{answer['node']} is removed from the cluster. If it starts again, it joins again.")

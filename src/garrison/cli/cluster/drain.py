@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from garrison.cluster.control.client import NotRunning, add_home_option, answer_of, ask, find_home
+from garrison.cluster.control.client import NotRunning, add_home_option, answer_named, exchange, find_home
 from garrison.ground.errors import Refused
 
 POLL_INTERVAL_S = 0.5
@@ -54,7 +54,7 @@ def add_drain_arguments(parser: argparse.ArgumentParser) -> None:
 def run_drain(options: argparse.Namespace) -> int:
     """Print the progress; return 0 when the node can be stopped (or without waiting), 1 otherwise."""
     arguments = {"node": options.node, "force": options.force}
-    answer = answer_of(options.home, "drain", arguments, timeout_s=30.0)
+    answer = answer_named(options.home, "drain", arguments, timeout_s=30.0)
     if answer is None:
         return 1
     report = _ProgressPrinter(quiet=options.json)
@@ -99,7 +99,7 @@ def _follow(home: Path, node: str, wait_s: float, report: _ProgressPrinter) -> d
     fault = ""
     while True:
         try:
-            progress = ask(home, "drain_progress", {"node": node})
+            progress = exchange(home, "drain_progress", {"node": node})
             fault = ""
         except (Refused, NotRunning) as error:
             fault = str(error)
@@ -143,7 +143,7 @@ def add_undrain_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run_undrain(options: argparse.Namespace) -> int:
     """Print the new state; return 1 after a refusal. A node that was not drained is no error."""
-    answer = answer_of(options.home, "undrain", {"node": options.node}, timeout_s=30.0)
+    answer = answer_named(options.home, "undrain", {"node": options.node}, timeout_s=30.0)
     if answer is None:
         return 1
     if not answer["was_drained"]:

@@ -7,7 +7,7 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from garrison.cluster.control.client import add_home_option, answer_of
+from garrison.cluster.control.client import add_home_option, answer_named
 from garrison.ground.log import printable
 
 
@@ -20,7 +20,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Return 0 without forbidden differences, 1 with some, 2 when no node answers here."""
-    drift = answer_of(options.home, "drift")
+    drift = answer_named(options.home, "drift")
     if drift is None:
         return 2
     if options.json:

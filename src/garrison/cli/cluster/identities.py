@@ -7,7 +7,7 @@ import json
 
 from garrison.cli.cluster.tables import table
 from garrison.cli.time_text import utc_text
-from garrison.cluster.control.client import add_home_option, answer_of
+from garrison.cluster.control.client import add_home_option, answer_named
 
 
 def add_list_arguments(parser: argparse.ArgumentParser) -> None:
@@ -18,7 +18,7 @@ def add_list_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run_list(options: argparse.Namespace) -> int:
     """Print the identities; return 1 when no node answers."""
-    rows = answer_of(options.home, "identities")
+    rows = answer_named(options.home, "identities")
     if rows is None:
         return 1
     if options.json:
@@ -39,7 +39,7 @@ def add_revoke_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run_revoke(options: argparse.Namespace) -> int:
     """Print the revoked identities; return 1 after a refusal. A node without any is no error."""
-    answer = answer_of(options.home, "revoke", {"node": options.node})
+    answer = answer_named(options.home, "revoke", {"node": options.node})
     if answer is None:
         return 1
     revoked = answer["revoked"]

@@ -6,7 +6,7 @@ import argparse
 import sys
 from pathlib import Path
 
-from garrison.cluster.control.client import add_home_option, answer_of
+from garrison.cluster.control.client import add_home_option, answer_named
 from garrison.ground.errors import StoreError
 from garrison.ground.files import write_atomic
 
@@ -42,7 +42,7 @@ def run(options: argparse.Namespace) -> int:
         "addresses": options.address,
         "replace": options.replace,
     }
-    answer = answer_of(options.home, "issue", arguments)
+    answer = answer_named(options.home, "issue", arguments)
     if answer is None:
         return 1
     try:

@@ -7,7 +7,7 @@ import json
 
 from garrison.cli.cluster.tables import table
 from garrison.cli.time_text import utc_text
-from garrison.cluster.control.client import add_home_option, answer_of
+from garrison.cluster.control.client import add_home_option, answer_named
 from garrison.ground.log import printable
 
 
@@ -19,7 +19,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Print the recorded changes, the newest first; return 1 when no node answers."""
-    changes = answer_of(options.home, "journal")
+    changes = answer_named(options.home, "journal")
     if changes is None:
         return 1
     if options.json:

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from garrison.cluster.control.client import NotRunning, add_home_option, answer_of, ask, find_home
+from garrison.cluster.control.client import NotRunning, add_home_option, answer_named, exchange, find_home
 from garrison.ground.errors import Refused
 
 POLL_INTERVAL_S = 0.5
@@ -68,7 +68,7 @@ def run_leave(options: argparse.Namespace) -> int:
 
 
 def _run(options: argparse.Namespace, change: dict[str, Any]) -> int:
-    plan = answer_of(options.home, "plan_members", change, timeout_s=30.0)
+    plan = answer_named(options.home, "plan_members", change, timeout_s=30.0)
     if plan is None:
         return 1
     _print_plan(plan)
@@ -77,7 +77,7 @@ def _run(options: argparse.Namespace, change: dict[str, Any]) -> int:
         return 1
     if options.dry_run:
         return 0
-    if answer_of(options.home, "change_members", change, timeout_s=30.0) is None:
+    if answer_named(options.home, "change_members", change, timeout_s=30.0) is None:
         return 1
     return _follow(find_home(options.home), plan)
 
@@ -131,7 +131,7 @@ def _follow(home: Path, plan: Mapping[str, Any]) -> int:
     until, shown, fault = time.monotonic() + SETTLE_TIMEOUT_S, "", ""
     while time.monotonic() < until:
         try:
-            state, fault = ask(home, "members"), ""
+            state, fault = exchange(home, "members"), ""
         except (Refused, NotRunning) as error:
             state, fault = None, str(error)
         if state is not None and set(state["members"]) == set(plan["after"]) and state["waits"] is not None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cluster.control.client import add_home_option, answer_of
+from garrison.cluster.control.client import add_home_option, answer_named
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -15,7 +15,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Print the master; return 0 when it is the named node, 1 otherwise."""
-    answer = answer_of(options.home, "promote", {"node": options.node})
+    answer = answer_named(options.home, "promote", {"node": options.node})
     if answer is None:
         return 1
     if answer["former"] == answer["master"]:

@@ -11,7 +11,7 @@ from typing import Any
 
 from garrison.cli.cluster.drain import seconds
 from garrison.cli.cluster.tables import table
-from garrison.cluster.control.client import NotRunning, add_home_option, answer_of, ask, find_home
+from garrison.cluster.control.client import NotRunning, add_home_option, answer_named, exchange, find_home
 from garrison.ground.errors import Refused
 
 POLL_INTERVAL_S = 1.0
@@ -50,7 +50,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     """Print the nodes' loads and the moves; return 0 when the nodes are balanced at the end."""
     arguments = {"dry_run": options.dry_run, "tolerance": options.tolerance}
-    found = answer_of(options.home, "rebalance", arguments)
+    found = answer_named(options.home, "rebalance", arguments)
     if found is None:
         return 1
     if not options.json:
@@ -100,7 +100,7 @@ def _follow(home: Path, wait_s: float, *, quiet: bool) -> dict[str, Any] | None:
     until, last = time.monotonic() + wait_s, ""
     while True:
         try:
-            progress: dict[str, Any] = ask(home, "rebalance_progress")
+            progress: dict[str, Any] = exchange(home, "rebalance_progress")
         except (Refused, NotRunning) as error:
             print(f"ERROR: {error}", file=sys.stderr)
             return None

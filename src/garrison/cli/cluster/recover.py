@@ -7,7 +7,7 @@ import sys
 from collections.abc import Mapping
 from typing import Any
 
-from garrison.cluster.control.client import add_home_option, answer_of
+from garrison.cluster.control.client import add_home_option, answer_named
 
 RECOVERY_TIMEOUT_S = 900.0
 """Time for the master to write all agents and files again. Half may give up on a cluster with many agents; twice makes
@@ -36,7 +36,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     """Return 0 when nothing is missing any more, or after a dry run; 1 otherwise."""
     arguments = {"is_tried": options.dry_run, "accept_loss": options.accept_loss}
-    answer = answer_of(options.home, "recover", arguments, timeout_s=RECOVERY_TIMEOUT_S)
+    answer = answer_named(options.home, "recover", arguments, timeout_s=RECOVERY_TIMEOUT_S)
     if answer is None:
         return 1
     for name in answer["silent"]:

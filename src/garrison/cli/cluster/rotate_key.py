@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cluster.control.client import add_home_option, answer_of
+from garrison.cluster.control.client import add_home_option, answer_named
 
 ROTATION_TIMEOUT_S = 180.0
 """Every node stores the new key and connects with it before the answer. Half may give up during the reconnection of a
@@ -32,7 +32,7 @@ def run(options: argparse.Namespace) -> int:
     arguments = {"finish": options.finish, "force": options.force}
     if options.key:
         arguments["key"] = options.key
-    answer = answer_of(options.home, "rotate_key", arguments, timeout_s=ROTATION_TIMEOUT_S)
+    answer = answer_named(options.home, "rotate_key", arguments, timeout_s=ROTATION_TIMEOUT_S)
     if answer is None:
         return 1
     print(

@@ -10,7 +10,7 @@ import time
 from typing import Any
 
 from garrison.cli.cluster.status_text import status_text
-from garrison.cluster.control.client import add_home_option, answer_of
+from garrison.cluster.control.client import add_home_option, answer_named
 
 NO_ANSWER = 3
 POLL_INTERVAL_S = 2.0
@@ -52,7 +52,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _show(options: argparse.Namespace, *, is_live: bool) -> int:
-    answer: dict[str, Any] | None = answer_of(options.home, "cluster_status")
+    answer: dict[str, Any] | None = answer_named(options.home, "cluster_status")
     if answer is None:
         return NO_ANSWER
     if options.json:

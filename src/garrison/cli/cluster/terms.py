@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import argparse
-import json
 
 from garrison.cli.cluster.tables import table
 from garrison.cli.time_text import utc_text
-from garrison.cluster.control.client import add_home_option, answer_of
+from garrison.cluster.control.client import add_home_option, ask, find_home, print_json
+from garrison.cluster.questions.failover import ListTerms
 
 REASONS = {
     "free": "the lease was free",
@@ -23,20 +23,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the last terms, the newest first; return 1 when no node answers."""
-    terms = answer_of(options.home, "terms")
-    if terms is None:
-        return 1
+    """Print the last terms, the newest first."""
+    terms = ask(find_home(options.home), ListTerms())
     if options.json:
-        print(json.dumps(terms, indent=2))
+        print_json(terms)
         return 0
     rows = [
         [
-            str(term["number"]),
-            term["node"],
-            utc_text(term["since"]),
-            REASONS[term["how"]],
-            term["former"] or "-",
+            str(term.number),
+            term.node,
+            utc_text(term.since),
+            REASONS[term.how],
+            term.former or "-",
         ]
         for term in terms
     ]

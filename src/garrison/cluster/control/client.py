@@ -16,8 +16,9 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from garrison.ground.errors import GarrisonError, Refused
+from garrison.ground.errors import GarrisonError, PeerError, Refused
 from garrison.ground.log import printable
+from garrison.ground.questions import TABLE, A, Question, answer_type, convert, plain
 from garrison.ground.unix_path import short_socket_path
 
 SOCKET = "queue/sockets/control"
@@ -38,9 +39,19 @@ def find_home(argument: str | None = None) -> Path:
     return Path.cwd()
 
 
-def ask(home: Path, command: str, arguments: dict[str, Any] | None = None, *, timeout_s: float = 20.0) -> Any:
-    """Return the data of the node's answer. `Refused` has the code and message of an error; `NotRunning` means no
-    answer."""
+def ask(home: Path, question: Question[A], *, timeout_s: float = 20.0) -> A:
+    """Return the node's answer. `Refused` has the code and message of an error; `NotRunning` means no answer."""
+    data = exchange(home, TABLE[type(question)].name, plain(question), timeout_s=timeout_s)
+    try:
+        return convert(data, answer_type(question))
+    except PeerError as error:
+        raise Refused(f"the node sent an invalid answer: {error.reason}", 1000) from error
+
+
+def exchange(
+    home: Path, command: str, arguments: dict[str, Any] | None = None, *, timeout_s: float = 20.0
+) -> Any:
+    """Send one line and return the plain data of the answer, with the errors of `ask`."""
     question = json.dumps({"command": command, "arguments": arguments or {}}).encode() + b"\n"
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as link:
@@ -102,14 +113,19 @@ def add_home_option(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--home", help="home folder of a running node (default: GARRISON_HOME)")
 
 
-def answer_of(
+def answer_named(
     home: str | None, command: str, arguments: dict[str, Any] | None = None, *, timeout_s: float = 20.0
 ) -> Any:
     """Return the node's answer. After an error, print it on standard error and return None."""
     try:
-        return ask(find_home(home), command, arguments, timeout_s=timeout_s)
+        return exchange(find_home(home), command, arguments, timeout_s=timeout_s)
     except Refused as error:
         print(f"ERROR: {error.message}", file=sys.stderr)
     except GarrisonError as error:
         print(f"ERROR: {error}", file=sys.stderr)
     return None
+
+
+def print_json(answer: object) -> None:
+    """Print an answer for the option `--json`."""
+    print(json.dumps(plain(answer), indent=2))

@@ -15,12 +15,14 @@ import socket
 import struct
 from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any, Protocol, runtime_checkable
 
 import orjson
 
+from garrison.fabric.dispatcher import Dispatcher
 from garrison.ground.errors import EngineAway, EngineLost, FabricError, GarrisonError, Refused
 from garrison.ground.log import printable
+from garrison.ground.questions import Question, plain, read_question
 from garrison.ground.tasks import Stop
 from garrison.ground.unix_path import short_socket_path
 
@@ -38,6 +40,7 @@ CALLER = "asked_by"
 Command = Callable[[Mapping[str, Any]], Awaitable[Any]]
 
 
+@runtime_checkable
 class CommandSet(Protocol):
     """The commands of one topic."""
 
@@ -145,3 +148,12 @@ def decode_question(question: bytes) -> tuple[str, Mapping[str, Any]]:
     if not isinstance(arguments, dict):
         raise Refused("arguments are not an object", 1000)
     return fields["command"], arguments
+
+
+def as_command(dispatcher: Dispatcher, kind: type[Question[Any]]) -> Command:
+    """Return the command that answers a typed question."""
+
+    async def command(given: Mapping[str, Any]) -> Any:
+        return plain(await dispatcher.run(read_question(dict(given), kind), given[CALLER]))
+
+    return command
