@@ -30,7 +30,8 @@ HOT = {
     "analysis/patterns": """combined_search languages linear osmatch osregex osregex_translation pattern
         pcre2_matcher pcre2_pattern prefilter regex_pattern work_limit""",
     "analysis/rules": "conditions description index",
-    "channel": "effects scheduler session",
+    "channel/protocol": "effects session",
+    "ground/limits": "scheduler",
     "wire": "agent_frame agent_message counters event_line",
 }
 """The modules on the path of an event, by package. Subclasses of a compiled class must be compiled too."""

@@ -51,7 +51,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if config.getoption("loadgroup", False):
         for item in items:
             if not any(mark.name == "slow" for mark in item.own_markers):
-                file = ".".join(item.path.with_suffix("").parts[-2:])
+                file = ".".join(item.path.with_suffix("").parts[-3:])
                 item.add_marker(pytest.mark.xdist_group("reference" if _needs_reference(item) else file))
 
 

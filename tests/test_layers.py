@@ -42,8 +42,11 @@ ALLOWED = {
 ALLOWED["cli"] |= {"bench", "demo"}  # the commands start both
 ALLOWED["demo"] |= {"cli"}
 
-DRIVERS = {"commands", "server", "client", "store", "sink", "load", "collect", "serve", "sync"}
-DRIVING_PACKAGES = {"ground", "web", "fabric", "cli", "demo", "node", "workers"}
+DRIVERS = {"commands", "server", "client", "store", "sink", "load", "collect", "serve", "sync", "dispatcher"}
+DRIVING_PACKAGES = {"ground", "web", "demo", "workers"}
+LAUNCHED_DRIVERS = {"cli/agent_auth.py", "cli/control.py"}
+"""These drivers cannot be renamed, because the launchers in existing home folders call them."""
+
 IMPURE = {"socket", "asyncio", "subprocess", "ssl", "threading", "random", "secrets", "selectors", "uvloop"}
 """What a pure module does not import: whoever needs one of these is a driver and is named like one."""
 
@@ -78,10 +81,10 @@ REVIEWED = {
     "cli/agent_control.py": "__init__*2",
     "cli/cluster/config.py": "_diff",
     "api/backend/serve.py": "_read_with",
-    "node/config_reload.py": "_changed*2 unapplied*2",
+    "node/config_load.py": "_changed*2 unapplied*2",
     "cluster/settings/commands.py": "_check*2",
     "cluster/keys/placement_load.py": "_read_bundle",
-    "registry/status.py": "encode_status kept_alive",
+    "registry/statuses/model.py": "encode_status kept_alive",
 }
 """Module -> functions that reach members by computed names, and how often. All those names come from tables in the code.
 Before you change this table, make sure that no peer can choose the new name."""
@@ -166,6 +169,8 @@ def test_pure_modules_touch_nothing() -> None:
     wrong = []
     for path, module in modules().items():
         if package_of(path) in DRIVING_PACKAGES or path.stem.rsplit("_", 1)[-1] in DRIVERS:
+            continue
+        if place(path) in LAUNCHED_DRIVERS:
             continue
         if touched := {name.split(".")[0] for name in module.imports} & IMPURE:
             wrong.append(f"{place(path)} imports {', '.join(sorted(touched))}")

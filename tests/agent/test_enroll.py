@@ -22,8 +22,8 @@ from garrison.agent.enroll import (
 from garrison.agent.enroll_client import request_key
 from garrison.ground.errors import PeerError
 from garrison.wire.client_keys import KeyEntry, decode_key_line
+from tests.support.peers.scripted_manager import enrollment
 from tests.support.reference import vectors
-from tests.support.scripted_manager import enrollment
 
 KEY = "e7135797f9bd25d3967f91779b401935e1c2b2b0facc1f37217c75eaf6a0ccd1"
 ENTRY = KeyEntry(id="001", name="web01", ip="any", key=KEY)
@@ -176,7 +176,7 @@ def test_a_manager_of_another_name(tmp_path: Path) -> None:
 
 
 def test_a_manager_of_another_authority(tmp_path: Path) -> None:
-    from tests.support.scripted_manager import make_certificate
+    from tests.support.peers.scripted_manager import make_certificate
 
     make_certificate(tmp_path / "other", ("127.0.0.1",))
     entry, told, _ = ask(tmp_path, SUCCESS, ca_path=str(tmp_path / "other/cert.pem"))

@@ -20,8 +20,8 @@ from garrison.wire import control
 from garrison.wire.client_keys import KeyEntry, decode_key_file
 from garrison.wire.merged import bundle_chunks, encode_bundle
 from tests.support.clock import FakeClock, SeededEntropy
+from tests.support.peers.scripted_manager import ScriptedManager, enrollment, manager
 from tests.support.ports import free_port
-from tests.support.scripted_manager import ScriptedManager, enrollment, manager
 from tests.support.wait import until
 
 ENTRY = KeyEntry(id="001", name="web01", ip="any", key="a" * 64)

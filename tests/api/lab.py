@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 
 from garrison.ground.errors import Refused
 from garrison.registry.model import Agent
-from garrison.registry.status import AgentStatus
-from tests.support.api_node import ApiNode
+from garrison.registry.statuses.model import AgentStatus
+from tests.support.api.node import ApiNode
 
 AT = datetime(2026, 11, 25, 1, 50, tzinfo=UTC).timestamp()
 GROUPS = {

@@ -16,7 +16,7 @@ from garrison.api.route_table import all_routes
 from garrison.fabric.link import NodeAway
 from garrison.ground.errors import Refused
 from tests.api.lab import AT, furnish
-from tests.support.api_node import ApiNode, api_node
+from tests.support.api.node import ApiNode, api_node
 from tests.support.reference import vectors
 
 Work = Callable[[ApiNode], Awaitable[None]]

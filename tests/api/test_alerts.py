@@ -27,7 +27,7 @@ from garrison.search.messages import (
 )
 from tests.api.lab import furnish
 from tests.search.written import NOON, alert, lines_of
-from tests.support.api_node import ApiNode, api_node
+from tests.support.api.node import ApiNode, api_node
 
 ALERTS = "/x/v1/alerts"
 

@@ -11,7 +11,7 @@ import pytest
 
 from garrison.ground.errors import Fault
 from tests.api.lab import furnish
-from tests.support.api_node import api_node
+from tests.support.api.node import api_node
 
 OCTETS = "application/octet-stream"
 WITHOUT_PASSWORD = {"needs_password": False, "password": None, "agent_port": 1514, "enroll_port": 1515}

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from garrison.ground.errors import Refused
-from tests.support.api_node import api_node
+from tests.support.api.node import api_node
 
 SOME = {"actions": ["cluster:read", "cluster:restart"], "resources": ["node:id:node02"], "effect": "allow"}
 BOTH = {**SOME, "resources": ["node:id:node01", "node:id:node02"]}

@@ -18,7 +18,7 @@ from garrison.config import xml_json
 from garrison.config.xml import decode_xml
 from garrison.fabric.link import NodeAway
 from garrison.ground.errors import Refused
-from tests.support.api_node import ApiNode, api_node, settings_of
+from tests.support.api.node import ApiNode, api_node, settings_of
 
 Work = Callable[[ApiNode], Awaitable[None]]
 

@@ -24,7 +24,7 @@ from garrison.api.security.model import first_security
 from garrison.api.security.rights import Rights
 from garrison.config.model import FolderConfig, RulesetConfig
 from tests.api.lab import answer_plainly, furnish
-from tests.support.api_node import ApiNode, api_node
+from tests.support.api.node import ApiNode, api_node
 
 LOG_IN = "/security/user/authenticate"
 ROUTES = sorted(

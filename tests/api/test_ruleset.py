@@ -20,7 +20,7 @@ from garrison.config.model import FolderConfig, RulesetConfig
 from garrison.fabric.link import NodeAway
 from garrison.ground.errors import Refused
 from garrison.shared.precondition import CHANGED
-from tests.support.api_node import ApiNode, api_node
+from tests.support.api.node import ApiNode, api_node
 
 RULES = b"""<group name="mail,queue,">
   <rule id="100010" level="7" frequency="3">

@@ -20,7 +20,7 @@ from garrison.api.route_table import all_routes
 from garrison.api.security import rights_table
 from tests.api.lab import answer_plainly, furnish
 from tests.api.test_rights_matrix import is_denied
-from tests.support.api_node import ApiNode, api_node
+from tests.support.api.node import ApiNode, api_node
 from tests.support.reference import reference_path
 
 ROUTES = all_routes()

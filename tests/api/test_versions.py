@@ -7,7 +7,7 @@ import hashlib
 from pathlib import Path
 
 from tests.api.test_authoring import may
-from tests.support.api_node import api_node
+from tests.support.api.node import api_node
 
 CONF = "etc/shared/web/agent.conf"
 RULES = "etc/rules/local_rules.xml"

@@ -18,8 +18,8 @@ from garrison.ground.tasks import Stop, start
 from garrison.registry.model import Agent
 from garrison.wire import agent_message
 from tests.support.clock import FakeClock, SeededEntropy
+from tests.support.peers.stock_agent import StockAgent
 from tests.support.ports import free_port
-from tests.support.stock_agent import StockAgent
 
 WEB = Agent(id="001", name="web01", ip="any", key="a" * 64, groups=("web",))
 DB = Agent(id="002", name="db01", ip="any", key="b" * 64)

@@ -16,7 +16,7 @@ from garrison.wire import control
 from garrison.wire.merged import encode_bundle
 from tests.channel.surroundings import WEB, Bundle, Node, running, scene
 from tests.support.clock import FakeClock
-from tests.support.stock_agent import StockAgent
+from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 
 DATA = encode_bundle("web", [("file", b"0123456789" * 4500)])

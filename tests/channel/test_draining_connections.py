@@ -23,7 +23,7 @@ from garrison.ground.tasks import Stop, start
 from garrison.wire import control
 from tests.channel.surroundings import DB, WEB, Node, UdpAgent, running, scene
 from tests.channel.test_hand_over import BOTH, is_open
-from tests.support.stock_agent import StockAgent
+from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 
 

@@ -13,7 +13,7 @@ from garrison.channel.intake_server import MAX_FULL_S
 from garrison.ground.tasks import start
 from garrison.wire import control
 from tests.channel.surroundings import DB, WEB, Node, UdpAgent, running, scene
-from tests.support.stock_agent import StockAgent
+from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 
 BOTH = frozenset({"tcp", "udp"})

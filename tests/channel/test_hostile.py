@@ -20,7 +20,7 @@ from garrison.wire.agent_frame import encode_frame
 from garrison.wire.agent_message import CipherMethod
 from garrison.wire.counters import Counters
 from tests.channel.surroundings import DB, WEB, Node, running, scene
-from tests.support.stock_agent import StockAgent
+from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 
 BIG_BOMB = b"1:a:" + b"x" * 65_000

@@ -33,7 +33,7 @@ from tests.channel.surroundings import (
     running,
     scene,
 )  # fmt: skip
-from tests.support.stock_agent import StockAgent
+from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 
 

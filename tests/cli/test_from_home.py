@@ -11,7 +11,7 @@ from garrison.cli.main import main
 from garrison.config.home import Home
 from garrison.config.load import load_manager
 from garrison.registry.takeover_store import load_takeover
-from tests.cli.test_init import KEY, init_manager
+from tests.cli.setup.test_init import KEY, init_manager
 
 CONF = """<ossec_config>
   <global><logall>yes</logall></global>

@@ -10,7 +10,7 @@ import pytest
 
 from garrison.cli import agent_control, agent_groups, cluster_control, manage_agents
 from garrison.ground.errors import EngineAway, Refused
-from tests.support.answering import answering
+from tests.support.peers.answering import answering
 
 MASTER = {
     "node": "m",

@@ -18,7 +18,7 @@ from typing import Any
 import pytest
 
 from garrison.ground.errors import GarrisonError
-from tests.support.api_client import ApiClient, first_password
+from tests.support.api.client import ApiClient, first_password
 from tests.support.client_venv import client_python
 from tests.support.cluster import GARRISON, Cluster, cluster
 

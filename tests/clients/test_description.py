@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.api.lab import answer_plainly, furnish
-from tests.support.api_port import own, served
+from tests.support.api.port import own, served
 from tests.support.client_venv import client_python
 
 CHECKS = """

@@ -9,9 +9,9 @@ from garrison.cluster.status.agent_watch_serve import TAKEOVER_S, AgentWatch
 from garrison.config.model import GlobalConfig
 from garrison.ground.tasks import Stop, start
 from garrison.registry.model import Agent
-from garrison.registry.status import NO_KEEPALIVE, AgentStatus
-from garrison.registry.status_store import AgentStatusTable
-from garrison.registry.status_sync import LOST_AFTER_S
+from garrison.registry.statuses.model import NO_KEEPALIVE, AgentStatus
+from garrison.registry.statuses.store import AgentStatusTable
+from garrison.registry.statuses.sync import LOST_AFTER_S
 from garrison.wire.keepalive import Keepalive
 from tests.support.clock import FakeClock
 from tests.support.memory_fabric import Hub

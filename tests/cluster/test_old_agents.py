@@ -6,7 +6,7 @@ import asyncio
 
 from garrison.cluster.status.old_agents_serve import OldAgents
 from garrison.registry.model import Agent
-from garrison.registry.status import AgentStatus
+from garrison.registry.statuses.model import AgentStatus
 from tests.support.clock import FakeClock
 
 

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from garrison.cli.check_config import check_home
+from garrison.cli.setup.check_config import check_home
 from garrison.config.home import Home
 from garrison.config.load import load_agent, load_kind, load_manager
 from garrison.config.model import InternalOptions, ManagerConfig

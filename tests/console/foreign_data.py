@@ -15,9 +15,9 @@ from msgspec import structs
 
 from garrison.console.ports import ApiAnswer
 from tests.api.lab import furnish
-from tests.console.test_alerts import ALERT, COUNTED
-from tests.support.console_pages import Lab
-from tests.support.played_api import PlayedApi, answer_of, listed, played
+from tests.console.pages.test_alerts import ALERT, COUNTED
+from tests.support.api.played import PlayedApi, answer_of, listed, played
+from tests.support.console.pages import Lab
 
 AT = 1.797e9
 EDITED = "/rules/files/rules/local_rules.xml"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from tests.support.browser import browser, visitor
+from tests.support.console.browser import browser, visitor
 
 FOLDER = Path(__file__).parents[2] / "docs/images"
 PICTURES = (

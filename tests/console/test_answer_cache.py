@@ -7,11 +7,11 @@ from pathlib import Path
 from garrison.console.answer_cache import MAX_BYTES, AnswerCache
 from garrison.console.ports import ApiAnswer
 from garrison.console.session import BrowserSession, BrowserSessions
-from tests.support.api_node import settings_of
+from tests.support.api.node import settings_of
+from tests.support.api.played import played as played_api
 from tests.support.clock import SeededEntropy
-from tests.support.console_pages import console
+from tests.support.console.pages import console
 from tests.support.played import played
-from tests.support.played_api import played as played_api
 
 
 def session_of(sessions: BrowserSessions) -> BrowserSession:

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from garrison.console.assets_load import assets
-from tests.support.console_pages import console
+from tests.support.console.pages import console
 from tests.support.played import played
 
 

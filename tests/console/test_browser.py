@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from tests.support.api_client import first_password
-from tests.support.browser import barriers, browser, visitor
+from tests.support.api.client import first_password
 from tests.support.cluster import Cluster, cluster
+from tests.support.console.browser import barriers, browser, visitor
 
 PAGES = (
     "/", "/nodes", "/nodes/m1", "/agents", "/agents/001", "/enroll", "/groups", "/groups/web", "/alerts", "/rules",

@@ -25,13 +25,13 @@ from garrison.cluster.status.lost_agents import losses_of
 from garrison.console.page_table import all_page_routes
 from garrison.fabric.terms import MasterTerm
 from garrison.registry.model import Agent
-from garrison.registry.status import AgentStatus, by_state
+from garrison.registry.statuses.model import AgentStatus, by_state
 from tests.api.lab import answer_plainly
 from tests.cluster.status.test_health import node, view
-from tests.console.test_rules import CONFIG, lay_out
-from tests.support.api_node import ApiNode
+from tests.console.pages.test_rules import CONFIG, lay_out
+from tests.support.api.node import ApiNode
 from tests.support.clock import FakeClock
-from tests.support.console_pages import console
+from tests.support.console.pages import console
 from tests.support.played import played
 
 AT = FakeClock().now().timestamp()

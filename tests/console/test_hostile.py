@@ -17,10 +17,10 @@ from garrison.console.page_table import all_page_routes
 from garrison.console.visit import digest
 from tests.api.lab import answer_plainly, furnish
 from tests.console.foreign_data import EDITED, PAGES, fill, furnish_with
-from tests.support.console_pages import Lab, console
+from tests.support.api.played import PlayedApi
+from tests.support.api.played import played as api_of
+from tests.support.console.pages import Lab, console
 from tests.support.played import played
-from tests.support.played_api import PlayedApi
-from tests.support.played_api import played as api_of
 from tests.support.wait import until
 
 PLAIN = "plain"

@@ -64,7 +64,7 @@ def messages() -> Iterator[tuple[Any, str]]:
         for _, message, _, _ in extract_from_file("python", path, keywords=keywords):
             yield message, path.name
     options = {"extensions": "jinja2.ext.i18n", "newstyle_gettext": "true", "trimmed": "true"}
-    for path in sorted(FOLDER.glob("templates/*.html")):
+    for path in sorted(FOLDER.glob("templates/**/*.html")):
         for _, message, _, _ in extract_from_file("jinja2.ext:babel_extract", path, options=options):
             yield message, path.name
 

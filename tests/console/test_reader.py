@@ -6,7 +6,7 @@ from html.parser import HTMLParser
 from pathlib import Path
 
 from tests.console.foreign_data import EDITED, PAGES, fill
-from tests.support.console_pages import Lab, console
+from tests.support.console.pages import Lab, console
 from tests.support.played import played
 
 READONLY = "2"

@@ -23,7 +23,7 @@ from garrison.enrollment.server import MAX_SERVED, EnrollmentDependencies, Enrol
 from garrison.ground.errors import ConfigError
 from garrison.ground.tasks import Stop, start
 from garrison.registry.model import decode_claim, name_key
-from garrison.registry.status import AgentStatus
+from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.store import Registry
 from garrison.wire.client_keys import decode_key_file
 from tests.support.clock import FakeClock, SeededEntropy

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from nats.aio.msg import Msg
 
-from garrison.fabric.stream_read import delivery
+from garrison.fabric.stream_load import delivery
 from garrison.ground.errors import EngineAway
 
 REPLIES = [

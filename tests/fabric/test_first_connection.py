@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from garrison.fabric.client import EngineLink
-from garrison.fabric.connection import OWN_MEMBER_STARTS_S
+from garrison.fabric.connection_client import OWN_MEMBER_STARTS_S
 from garrison.ground.tasks import Stop, start
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.engine import identity
@@ -39,7 +39,7 @@ async def test_only_a_member_that_should_be_there_is_missed(tmp_path: Path, own:
         "m1", ["127.0.0.1"], free_port(), files, replicas=1, clock=clock, entropy=SeededEntropy(), own=own
     )
     warnings, began = Warnings(clock), clock.monotonic()
-    log = logging.getLogger("garrison.fabric.connection")
+    log = logging.getLogger("garrison.fabric.connection_client")
     log.addHandler(warnings)
     task = start(link.run(stop), name="link")
 

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from tests.node.test_api import client_of
-from tests.support.api_client import ApiClient, first_password
+from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import Cluster, cluster
 from tests.support.ports import free_ports
 

@@ -15,7 +15,7 @@ import httpx
 import pytest
 
 from garrison.api.route_table import all_routes
-from tests.support.api_client import ApiClient, first_password
+from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import KEY, Cluster, cluster
 from tests.support.wait import NOT_REACHED
 

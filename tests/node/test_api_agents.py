@@ -9,7 +9,7 @@ from garrison.api.agents.items import manager_row
 from garrison.api.backend.serve import LocalAgents
 from garrison.config.home import Home
 from garrison.registry.enrollment_store import EnrollOrder
-from garrison.registry.status_store import AgentStatusTable
+from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
 from garrison.wire.keepalive import Keepalive
 from tests.support.clock import FakeClock, SeededEntropy

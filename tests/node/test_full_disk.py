@@ -14,7 +14,7 @@ from garrison.registry.model import Agent
 from garrison.wire import control
 from tests.support.cluster import Cluster, cluster
 from tests.support.json_lines import read_rows
-from tests.support.stock_agent import StockAgent
+from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 
 ID, SECRET = "001", "b" * 64

@@ -7,9 +7,9 @@ import pytest
 from garrison.cluster import answers
 from garrison.cluster.control.delivery_client import Delivery
 from garrison.cluster.keys.worker_claims import is_free
-from garrison.fabric.presence import NodeInfo
+from garrison.fabric.presence_store import NodeInfo
 from garrison.ground.errors import FabricError, PeerError
-from garrison.registry.status_store import AgentStatusTable
+from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire.keepalive import Keepalive
 from tests.support.clock import FakeClock
 from tests.support.memory_fabric import Hub

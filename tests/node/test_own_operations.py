@@ -13,7 +13,7 @@ from garrison.agent.enroll_client import request_key
 from garrison.enrollment.tls_store import make_certificate
 from garrison.wire.client_keys import KeyEntry
 from tests.node.test_api import items, served
-from tests.support.api_client import ApiClient
+from tests.support.api.client import ApiClient
 from tests.support.cluster import Cluster
 from tests.support.dashboard import asked_series, given_series
 

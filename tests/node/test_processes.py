@@ -15,12 +15,12 @@ import pytest
 
 from garrison.registry.model import Agent
 from garrison.wire import control
-from tests.node.test_drain import at, enroll, failed_login, users
+from tests.node.cluster.test_drain import at, enroll, failed_login, users
 from tests.support.cluster import Cluster, cluster
 from tests.support.json_lines import read_rows
+from tests.support.peers.roaming_agent import RoamingAgent, roaming
+from tests.support.peers.stock_agent import StockAgent
 from tests.support.reference import vectors
-from tests.support.roaming_agent import RoamingAgent, roaming
-from tests.support.stock_agent import StockAgent
 from tests.support.wait import until
 
 FORM = {"garrison.acceptors": 2, "garrison.analyzers": 1, "garrison.admit_per_s": 0}

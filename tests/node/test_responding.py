@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from garrison.registry.model import Agent
-from tests.node.test_drain import enroll
+from tests.node.cluster.test_drain import enroll
 from tests.support.cluster import Cluster, cluster
-from tests.support.stock_agent import StockAgent
+from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 
 COMMANDS = """<ossec_config>

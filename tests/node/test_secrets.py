@@ -11,7 +11,7 @@ import httpx
 
 from garrison.api.route_table import all_routes
 from garrison.console.page_table import all_page_routes
-from tests.support.api_client import ApiClient, first_password
+from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import KEY, Cluster, cluster
 
 ENROLLMENT, AGENT_KEY = "Planted-Enrollment-7Qx", "c0ffee" * 10 + "1234"

@@ -18,7 +18,7 @@ from garrison.config.model import ManagerConfig, RespondingConfig, ResponseConfi
 from garrison.ground.tasks import Stop, start
 from garrison.pipeline.response_orders import AGENT_BURST, RuleOrders
 from garrison.pipeline.response_serve import MAX_OF_TARGET, MAX_TRIES, Responding
-from garrison.registry.status import AgentStatus
+from garrison.registry.statuses.model import AgentStatus
 from tests.alerts.samples import event, verdict
 from tests.support.clock import FakeClock
 

@@ -16,7 +16,7 @@ from garrison.ground.errors import Conflict, EngineAway, FabricError, Refused
 from garrison.ground.tasks import Stop, start
 from garrison.registry.enrollment_store import DuplicateAgent, EnrollOrder
 from garrison.registry.model import Agent, NameClaim, encode_claim, name_key
-from garrison.registry.status import AgentStatus
+from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.store import Registry
 from garrison.wire.client_keys import decode_key_file
 from tests.support.clock import FakeClock, SeededEntropy

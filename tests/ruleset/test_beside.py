@@ -12,7 +12,7 @@ from garrison.analysis.load import load_folder
 from garrison.analysis.program import Program
 from garrison.analysis.source import SourceFile
 from garrison.analysis.syntax import read_elements
-from garrison.cli.logtest_jsonl import answer_all
+from garrison.cli.ruleset.logtest_jsonl import answer_all
 from garrison.ruleset import FOLDER
 from tests.support.reference import full_program, reference_path
 

@@ -17,7 +17,7 @@ from garrison.sigma.convert import Converted, convert
 from garrison.sigma.rule_ids import RuleNumbers
 from garrison.sigma.sources import SourceOptions
 from garrison.sigma.xml import file_text
-from tests.support.plain_sigma import Condition, Item
+from tests.support.plain.sigma import Condition, Item
 
 DECODERS = '<decoder name="json"><prematch>^{\\s*"</prematch><plugin_decoder>JSON_Decoder</plugin_decoder></decoder>\n'
 ROOT = """<group name="root,">

@@ -20,7 +20,7 @@ from garrison.wire.agent_message import CipherMethod
 from garrison.wire.counters import Counters
 from tests.simulation.loop import Owner
 from tests.simulation.pipes import End
-from tests.support.stock_agent import UNAME
+from tests.support.peers.stock_agent import UNAME
 
 if TYPE_CHECKING:
     from tests.simulation.world import World

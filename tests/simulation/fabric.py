@@ -35,7 +35,7 @@ from garrison.fabric.link import (
     NodeAway,
     Removed,
 )
-from garrison.fabric.session import OPERATION_TIMEOUT_S
+from garrison.fabric.session_client import OPERATION_TIMEOUT_S
 from garrison.ground.errors import EngineAway, FabricError, KeyTaken, Refused, WrongRevision
 from garrison.ground.tasks import Stop
 from tests.simulation.loop import Owner, SimLoop

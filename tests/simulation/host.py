@@ -35,11 +35,11 @@ from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.fabric.dispatcher import Dispatcher
 from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
-from garrison.fabric.lease import Lease
-from garrison.fabric.presence import NodeInfo, Presence
+from garrison.fabric.lease_store import Lease
+from garrison.fabric.presence_store import NodeInfo, Presence
 from garrison.ground.tasks import Stop, TaskSet
 from garrison.node.agent_coordinator import AgentCoordinator
-from garrison.registry.status_store import AgentStatusTable
+from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
 from garrison.shared.sync import SharedFiles
 from tests.simulation.clocks import SimClock

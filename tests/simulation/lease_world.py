@@ -16,7 +16,7 @@ import random
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
-from garrison.fabric.lease import HOLD_S, LEASE_S, TAKE_AFTER_S, Lease
+from garrison.fabric.lease_store import HOLD_S, LEASE_S, TAKE_AFTER_S, Lease
 from garrison.ground.tasks import Stop, start
 from tests.support.memory_fabric import Hub
 

@@ -10,14 +10,15 @@ import pytest
 
 from garrison.cluster.balance import serve as balance_serve
 from garrison.cluster.drain import serve as drain_serve
-from garrison.fabric.lease import KEY, Lease
+from garrison.fabric.lease_store import KEY, Lease
 from garrison.fabric.link import Bucket, BucketWrite
 from garrison.ground.errors import EngineAway
 from garrison.node.agent_coordinator import AgentCoordinator
-from garrison.registry import model, status
+from garrison.registry import model
 from garrison.registry.model import Agent
 from garrison.registry.record_store import RecordStore
-from garrison.registry.status import AgentStatus
+from garrison.registry.statuses import model as status
+from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.store import Registry
 from tests.simulation.checks import Violation
 from tests.simulation.host import Makers
@@ -53,7 +54,7 @@ def test_a_lease_without_compare_and_set() -> None:
 
 
 def test_a_holder_that_holds_longer_than_candidates_wait() -> None:
-    said = found(Makers(patches={"garrison.fabric.lease:HOLD_S": 30.0}), kinds=("split", "freeze"))
+    said = found(Makers(patches={"garrison.fabric.lease_store:HOLD_S": 30.0}), kinds=("split", "freeze"))
     assert "act as the master" in said
 
 

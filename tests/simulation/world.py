@@ -47,7 +47,7 @@ BALANCE_BATCH = 2
 
 PATCHES: dict[str, Any] = {
     "garrison.cluster.admission.serve:free_bytes": lambda folder: None,
-    "garrison.registry.status_sync:WRITE_EVERY_S": 0.25,
+    "garrison.registry.statuses.sync:WRITE_EVERY_S": 0.25,
     "garrison.cluster.drain.plan:BATCH_OF_NEIGHBOR": 2,
     "garrison.cluster.balance.state:STEADY_AFTER_ELECTION_S": 5.0,
     "garrison.cluster.balance.serve:REFUSED_FOR_S": 8.0,

@@ -13,10 +13,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from unittest.mock import patch
 
-from garrison.fabric import bucket, session, stream_read, stream_write
+from garrison.fabric import bucket_store as bucket
+from garrison.fabric import session_client as session
+from garrison.fabric import stream_load as stream_read
+from garrison.fabric import stream_sink as stream_write
 from garrison.fabric.client import EngineLink
 from garrison.fabric.engine.conf import EngineSettings, replicas
-from garrison.fabric.engine.process import Engine
+from garrison.fabric.engine.process_serve import Engine
 from garrison.fabric.identity.certificates import (
     IdentityFiles,
     derive_authorities,

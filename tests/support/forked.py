@@ -21,9 +21,9 @@ _SERVER = multiprocessing.get_context("forkserver")
 _SERVER.set_forkserver_preload(
     [
         "tests.support.forked",
-        "garrison.cli.init",
+        "garrison.cli.setup.init",
         "garrison.cli.cluster.command",
-        "garrison.cli.node",
+        "garrison.cli.run.node_serve",
         "garrison.api.backend.serve",
         "garrison.node.console_serve",
     ]

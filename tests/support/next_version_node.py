@@ -10,7 +10,7 @@ import os
 import sys
 
 from garrison.cli.main import main
-from garrison.fabric import presence
+from garrison.fabric import presence_store as presence
 from garrison.ground import version
 
 HIGHER = "GARRISON_TEST_VERSIONS_HIGHER"

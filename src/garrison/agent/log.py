@@ -6,7 +6,7 @@ import logging
 
 from garrison.agent.commands import AgentLogLine
 from garrison.ground.clock import Clock
-from garrison.ground.log import RateLimit
+from garrison.ground.limits.rate import RateLimit
 
 REPEATED_CHARS = 60
 """Warnings and errors count as repeated when they begin with the same characters. Half as many may hide different lines;

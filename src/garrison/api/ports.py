@@ -19,7 +19,7 @@ from garrison.ground.clock import Clock
 from garrison.ground.errors import Fault, GarrisonError
 from garrison.ground.questions import A, Question
 from garrison.registry.model import Agent
-from garrison.registry.status import AgentStatus
+from garrison.registry.statuses.model import AgentStatus
 from garrison.search.live import ListenerBuffer
 from garrison.search.messages import CountAlerts, CountedAlerts, FindAlerts, FoundAlerts
 

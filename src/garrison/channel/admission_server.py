@@ -13,19 +13,19 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Coroutine
 
-from garrison.channel.admission_queue import MAX_IN_LINE, AdmissionQueue
 from garrison.channel.connection_table import ConnectionTable
 from garrison.channel.counter_store import AgentCounters, CounterStore
-from garrison.channel.effects import AdmitAgent, Effect, FindAgent
 from garrison.channel.handover_server import AgentHandover
 from garrison.channel.listen_server import most_agents, most_connections
 from garrison.channel.peer_server import Peer, PeerHost, TcpPeer
 from garrison.channel.ports import AgentClaims, AgentServerDependencies
+from garrison.channel.protocol.effects import AdmitAgent, Effect, FindAgent
 from garrison.channel.status_server import StatusReporter
 from garrison.config.model import InternalOptions
 from garrison.ground.errors import GarrisonError
+from garrison.ground.limits.admission_queue import MAX_IN_LINE, AdmissionQueue
+from garrison.ground.limits.pending_connections import SMALL_BYTES, PendingConnections
 from garrison.ground.log import ProgramAdapter
-from garrison.ground.pending_connections import SMALL_BYTES, PendingConnections
 from garrison.ground.tasks import TaskSet
 from garrison.registry.model import Agent
 
@@ -177,7 +177,7 @@ class AgentAdmission:
     def forget(self, peer: TcpPeer) -> None:
         """Drops the state of a connection that is closed."""
         self._unidentified.remove(peer)
-        self.queue.leave(peer)
+        self.queue.remove(peer)
 
     # -- answers to sessions ------------------------------------------------------------------------------------
 

@@ -13,8 +13,8 @@ from collections.abc import Callable
 
 from garrison.channel.peer_server import Peer, PeerHost, TcpPeer
 from garrison.channel.ports import AgentEvent, AgentServerDependencies
-from garrison.channel.scheduler import FairScheduler
 from garrison.channel.status_server import StatusReporter
+from garrison.ground.limits.scheduler import FairScheduler
 from garrison.ground.log import ProgramAdapter
 from garrison.ground.tasks import TaskSet
 from garrison.wire.agent_frame import count_frames

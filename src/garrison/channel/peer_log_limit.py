@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from garrison.ground.log import RateLimit
+from garrison.ground.limits.rate import RateLimit
 from garrison.wire.address import host_prefix
 
 SUMMARIZE_EVERY_S = 60.0

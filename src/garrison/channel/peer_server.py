@@ -10,10 +10,10 @@ import termios
 from collections import OrderedDict
 from typing import Protocol, cast
 
-from garrison.channel.effects import Deliver, Effect
-from garrison.channel.message_reader import Rules
 from garrison.channel.ports import AgentEvent
-from garrison.channel.session import ChannelSession
+from garrison.channel.protocol.effects import Deliver, Effect
+from garrison.channel.protocol.message_reader import Rules
+from garrison.channel.protocol.session import ChannelSession
 from garrison.ground.errors import PeerError
 from garrison.wire import agent_message
 from garrison.wire.address import normalize_source

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from garrison.channel import effects as effects_of
 from garrison.channel.admission_server import AgentAdmission
 from garrison.channel.connection_table import ConnectionTable
 from garrison.channel.counter_store import AgentCounters, CounterStore, ReceivedStore
-from garrison.channel.effects import Effect
 from garrison.channel.handover_server import AgentHandover
 from garrison.channel.intake_server import EventIntake
 from garrison.channel.listen_server import AgentPort
-from garrison.channel.message_reader import Rules
 from garrison.channel.peer_log_limit import PeerLogLimit
 from garrison.channel.peer_server import Peer, TcpPeer
 from garrison.channel.ports import AgentEvent, AgentServerDependencies
+from garrison.channel.protocol import effects as effects_of
+from garrison.channel.protocol.effects import Effect
+from garrison.channel.protocol.message_reader import Rules
 from garrison.channel.request_client import Requests
 from garrison.channel.status_server import StatusReporter
 from garrison.config.model import InternalOptions, RemoteConfig

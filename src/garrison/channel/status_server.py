@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from garrison.channel.bundle_client import Pushes
 from garrison.channel.connection_table import ConnectionTable
-from garrison.channel.effects import KeepaliveCame
 from garrison.channel.peer_server import Peer
 from garrison.channel.ports import AgentServerDependencies
+from garrison.channel.protocol.effects import KeepaliveCame
 from garrison.config.model import InternalOptions
 from garrison.ground.errors import GarrisonError
 from garrison.ground.log import ProgramAdapter

@@ -22,9 +22,9 @@ from typing import Any
 from garrison.analysis.compile import compile_program
 from garrison.analysis.load import load_folder, load_ruleset
 from garrison.analysis.program import Program
-from garrison.cli.logtest_client import LocalLogTest, LogTestClient, NodeLogTest, NodeUnavailable
-from garrison.cli.logtest_jsonl import answer_lines
-from garrison.cli.logtest_phases import expected_fields, phases_text, warnings_text
+from garrison.cli.ruleset.logtest_client import LocalLogTest, LogTestClient, NodeLogTest, NodeUnavailable
+from garrison.cli.ruleset.logtest_jsonl import answer_lines
+from garrison.cli.ruleset.logtest_phases import expected_fields, phases_text, warnings_text
 from garrison.cluster.control.client import find_home
 from garrison.config.load import load_manager
 from garrison.ground import version

@@ -16,23 +16,23 @@ def _module(name: str) -> SubcommandModule:
     """Import and return the module of a subcommand."""
     match name:
         case "init":
-            from garrison.cli import init
+            from garrison.cli.setup import init
 
             return init
         case "node":
-            from garrison.cli import node
+            from garrison.cli.run import node_serve
 
-            return node
+            return node_serve
         case "agent":
-            from garrison.cli import agent
+            from garrison.cli.run import agent_serve
 
-            return agent
+            return agent_serve
         case "check-config":
-            from garrison.cli import check_config
+            from garrison.cli.setup import check_config
 
             return check_config
         case "check-rules":
-            from garrison.cli import check_rules
+            from garrison.cli.ruleset import check_rules
 
             return check_rules
         case "logtest":
@@ -44,7 +44,7 @@ def _module(name: str) -> SubcommandModule:
 
             return sigma
         case "balancer-config":
-            from garrison.cli import balancer_config
+            from garrison.cli.setup import balancer_config
 
             return balancer_config
         case "import-keys":
@@ -68,9 +68,9 @@ def _module(name: str) -> SubcommandModule:
 
             return restore
         case "bench":
-            from garrison.cli import bench
+            from garrison.cli.run import bench_serve
 
-            return bench
+            return bench_serve
         case "demo":
             from garrison.demo import command
 

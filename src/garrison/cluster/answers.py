@@ -17,10 +17,10 @@ from msgspec.structs import asdict
 from garrison.cluster import roles as membership
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.status.known_nodes import RememberedNode
-from garrison.fabric.presence import NodeInfo
+from garrison.fabric.presence_store import NodeInfo
 from garrison.ground.errors import FabricError, PeerError
 from garrison.registry.model import Agent
-from garrison.registry.status import AgentStatus
+from garrison.registry.statuses.model import AgentStatus
 from garrison.shared.sync import RoundReport
 
 MANAGER_ID = "000"

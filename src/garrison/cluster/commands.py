@@ -18,11 +18,11 @@ from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.fabric.client import EngineLink
 from garrison.fabric.dispatcher import Dispatcher
-from garrison.fabric.lease import Lease
-from garrison.fabric.presence import Presence
+from garrison.fabric.lease_store import Lease
+from garrison.fabric.presence_store import Presence
 from garrison.ground.errors import Refused
 from garrison.registry.model import Agent
-from garrison.registry.status_store import AgentStatusTable
+from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
 from garrison.shared.sync import SharedFiles
 

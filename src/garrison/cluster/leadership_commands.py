@@ -13,7 +13,7 @@ from garrison.cluster.control.master_only import MasterOnly
 from garrison.cluster.control.server import Command
 from garrison.cluster.questions.failover import ListTerms
 from garrison.fabric.dispatcher import handler
-from garrison.fabric.lease import LEASE_S
+from garrison.fabric.lease_store import LEASE_S
 from garrison.fabric.terms import MasterTerm, read_terms
 from garrison.ground.clock import Clock
 from garrison.ground.errors import Refused

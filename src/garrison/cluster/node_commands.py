@@ -11,7 +11,7 @@ from garrison.cluster.commands import CommandDependencies, as_call
 from garrison.cluster.control import arguments
 from garrison.cluster.control.arguments import Arguments
 from garrison.cluster.control.server import Command
-from garrison.fabric.presence import NodeInfo
+from garrison.fabric.presence_store import NodeInfo
 from garrison.ground.errors import FabricError, PeerError, Refused
 
 ANSWER_WITHIN_S = 5.0

@@ -20,11 +20,12 @@ from typing import Protocol
 from garrison.config.model import AuthConfig
 from garrison.enrollment import policy, tls_store
 from garrison.enrollment.password_store import PasswordFile
-from garrison.enrollment.slot_queue import SlotQueue
 from garrison.ground.clock import Clock
 from garrison.ground.errors import ConfigError, EngineAway, FabricError, Fault, PeerError, Refused
+from garrison.ground.limits.rate import RateLimit
+from garrison.ground.limits.source_queue import SlotQueue
 from garrison.ground.listener import PortListener, readable
-from garrison.ground.log import ProgramAdapter, RateLimit, printable
+from garrison.ground.log import ProgramAdapter, printable
 from garrison.ground.tasks import Stop, TaskSet, pause
 from garrison.ground.version import PROTOCOL
 from garrison.registry.enrollment_store import DuplicateAgent, EnrollOrder
@@ -245,7 +246,7 @@ class EnrollmentServer:
             except asyncio.CancelledError:
                 if turn.done() and not turn.cancelled():
                     self._next_turn()
-                self._slots.leave(turn, source)
+                self._slots.remove(turn)
                 raise
         try:
             yield

@@ -14,10 +14,11 @@ from nats.aio.msg import Msg
 from garrison.fabric import calls
 from garrison.fabric.escape import escape, unescape
 from garrison.fabric.link import Answer, check_size
-from garrison.fabric.session import EngineSession
+from garrison.fabric.session_client import EngineSession
 from garrison.ground.clock import Clock
 from garrison.ground.errors import PeerError, Refused
-from garrison.ground.log import RateLimit, printable
+from garrison.ground.limits.rate import RateLimit
+from garrison.ground.log import printable
 from garrison.ground.tasks import TaskSet
 
 log = logging.getLogger(__name__)

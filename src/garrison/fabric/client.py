@@ -18,13 +18,13 @@ from nats.aio.msg import Msg
 from nats.js.api import StreamInfo
 
 from garrison.fabric import calls
-from garrison.fabric.bucket import EngineBucket
+from garrison.fabric.bucket_store import EngineBucket
 from garrison.fabric.call_server import Gateway
-from garrison.fabric.connection import EngineConnection
+from garrison.fabric.connection_client import EngineConnection
 from garrison.fabric.escape import escape, unescape
-from garrison.fabric.files import EngineFiles
+from garrison.fabric.file_store import EngineFiles
 from garrison.fabric.link import Answer, Bucket, FileStore, NodeAway, check_size
-from garrison.fabric.session import EngineSession
+from garrison.fabric.session_client import EngineSession
 from garrison.ground.errors import EngineAway, FabricError, PeerError
 from garrison.ground.log import printable
 from garrison.ground.tasks import Stop, start

@@ -14,7 +14,7 @@ from typing import Any, Generic, NamedTuple, TypeVar, get_type_hints
 from msgspec import Struct
 from msgspec.structs import replace
 
-from garrison.fabric.lease import Lease
+from garrison.fabric.lease_store import Lease
 from garrison.fabric.link import ClusterLink, NodeAway
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, GarrisonError, PeerError, Refused

@@ -22,11 +22,10 @@ from garrison.fabric.identity.certificates import (
     MEMBERSHIP_NAME,
     Authority,
     IdentityFiles,
-    client_context,
     issue_leaf,
     write_identity,
 )
-from garrison.fabric.session import EngineSession, Unreachable, open_session
+from garrison.fabric.session_client import EngineSession, Unreachable, client_context, open_session
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import EngineAway, FabricError, PeerError

@@ -17,7 +17,7 @@ import socket
 from collections import deque
 from collections.abc import Awaitable, Callable
 
-from garrison.ground.pending_connections import PendingConnections
+from garrison.ground.limits.pending_connections import PendingConnections
 
 MAX_ACCEPTED_AT_ONCE = 64
 """Half as many let the kernel's queue grow when many agents connect; twice as many delay everything else on the loop."""

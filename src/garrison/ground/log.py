@@ -119,30 +119,3 @@ class LevelCounter(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
         """Count one line."""
         self.counts[record.levelname.lower()] += 1
-
-
-class RateLimit:
-    """Allows `burst` events for each key, and `per_s` more each second. `suppressed` counts the others.
-
-    Beyond `max_keys` all keys are forgotten, which allows at most one more burst for each.
-    """
-
-    def __init__(self, *, burst: int, per_s: float, max_keys: int = 4096) -> None:
-        self._burst = burst
-        self._per_s = per_s
-        self._max_keys = max_keys
-        self._left: dict[str, tuple[float, float]] = {}
-        self.suppressed = 0
-
-    def allows(self, key: str, now: float) -> bool:
-        """True when this event of `key` at `now` (monotonic seconds) may pass."""
-        if len(self._left) >= self._max_keys and key not in self._left:
-            self._left.clear()
-        left, since = self._left.get(key, (float(self._burst), now))
-        left = min(float(self._burst), left + (now - since) * self._per_s)
-        if left < 1:
-            self._left[key] = (left, now)
-            self.suppressed += 1
-            return False
-        self._left[key] = (left - 1, now)
-        return True

@@ -8,10 +8,10 @@ from garrison.cluster.control.master_proxy import MasterProxy
 from garrison.cluster.keys.worker_claims import may_take
 from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
 from garrison.fabric.link import ClusterLink
-from garrison.fabric.presence import Presence
+from garrison.fabric.presence_store import Presence
 from garrison.registry.model import Agent
-from garrison.registry.status import AgentStatus
-from garrison.registry.status_store import AgentStatusTable
+from garrison.registry.statuses.model import AgentStatus
+from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
 from garrison.shared.merge import DEFAULT_GROUP
 from garrison.shared.sync import SharedFiles

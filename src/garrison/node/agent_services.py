@@ -13,7 +13,7 @@ from garrison.cluster.control.master_proxy import MasterProxy
 from garrison.enrollment.server import MAX_CLIENTS, MAX_SILENT, EnrollmentDependencies, EnrollmentServer
 from garrison.node.engine_connection import secure_remote
 from garrison.pipeline.event_counts_store import FIRST_ACCEPTOR, SERVER
-from garrison.workers.acceptors_client import AcceptorPool
+from garrison.workers.acceptor.client import AcceptorPool
 
 if TYPE_CHECKING:
     from garrison.node.assemble import Node

@@ -19,11 +19,11 @@ from garrison.pipeline.event_counts_store import HUB, WRITTEN, EventCounts
 from garrison.pipeline.events import EventPipeline
 from garrison.pipeline.response_orders import RuleOrders
 from garrison.pipeline.response_serve import Responding
-from garrison.registry.status_store import AgentStatusTable
+from garrison.registry.statuses.store import AgentStatusTable
 from garrison.search.stream_serve import AlertStream
-from garrison.workers.analyzer_client import AnalyzerClient
-from garrison.workers.analyzer_events import AnalyzerEvents
-from garrison.workers.analyzer_ruleset import AnalyzerRuleset
+from garrison.workers.analyzer.client import AnalyzerClient
+from garrison.workers.analyzer.events import AnalyzerEvents
+from garrison.workers.analyzer.ruleset import AnalyzerRuleset
 
 
 def context_of(config: ManagerConfig, host_name: str, status_table: AgentStatusTable) -> Context:

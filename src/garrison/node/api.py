@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.control.server import Command
-from garrison.node.config_reload import read_ruleset
+from garrison.node.config_load import read_ruleset
 
 if TYPE_CHECKING:
     from garrison.api.backend.serve import ApiPart

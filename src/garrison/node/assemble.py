@@ -6,8 +6,7 @@ starts and stops them.
 
 from __future__ import annotations
 
-import asyncio
-import socket
+import os
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
@@ -32,7 +31,7 @@ from garrison.cluster.keys.cluster_keys import ClusterKeys
 from garrison.cluster.keys.placement_load import placement_of
 from garrison.cluster.keys.worker_claims import WorkerClaims
 from garrison.cluster.members.own_name_serve import OwnName
-from garrison.cluster.members.serve import Membership, MembershipDependencies, write_nodes
+from garrison.cluster.members.serve import Membership, MembershipDependencies, store_nodes
 from garrison.cluster.recovery.backup_commands import BackupCommands
 from garrison.cluster.settings.serve import PushedConfig
 from garrison.cluster.status.agent_watch_serve import AgentWatch
@@ -44,13 +43,13 @@ from garrison.config.model import ManagerConfig
 from garrison.config.sections.cluster import EVERYWHERE
 from garrison.fabric.dispatcher import Dispatcher
 from garrison.fabric.engine.conf import replicas
-from garrison.fabric.engine.process import Engine, own_member
+from garrison.fabric.engine.process_serve import Engine, own_member
 from garrison.fabric.gateway.server import Gateway
 from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
 from garrison.fabric.identity.restricted_nodes import RestrictedNode
-from garrison.fabric.lease import Lease
+from garrison.fabric.lease_store import Lease
 from garrison.fabric.peers_client import EnginePeers
-from garrison.fabric.presence import Presence
+from garrison.fabric.presence_store import Presence
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.questions import Via
@@ -60,20 +59,20 @@ from garrison.node.agent_services import make_agent_server, make_enrollment
 from garrison.node.analysis import Analysis, context_of
 from garrison.node.api import make_api
 from garrison.node.command_sets import command_dependencies, make_command_sets
-from garrison.node.config_reload import ConfigReload, read_ruleset
+from garrison.node.config_load import ConfigReload, read_ruleset
 from garrison.node.duties import SupervisedParts
 from garrison.node.engine_connection import make_engine, make_link, make_node_info
-from garrison.node.group_faults import GroupFaults
+from garrison.node.group_faults_collect import GroupFaults
 from garrison.node.status import NodeStatus
 from garrison.pipeline.event_counts_store import EventCounts, KillLoss
 from garrison.pipeline.logtest import LogTestSessions
 from garrison.pipeline.logtest_server import LogTestServer
 from garrison.pipeline.response_serve import Responding, table_of
-from garrison.registry.status_store import AgentStatusTable
+from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import GATHER_S, Registry
 from garrison.search.cluster_serve import AlertSearch
 from garrison.shared.sync import SharedFiles
-from garrison.workers.acceptors_client import AcceptorPool
+from garrison.workers.acceptor.client import AcceptorPool
 from garrison.workers.limits import plan_processes
 from garrison.workers.limits_load import read_limits
 
@@ -96,7 +95,7 @@ class Node:
         self.config = loaded.config
         self.clock = clock
         self.entropy = entropy
-        self.host_name = socket.gethostname()
+        self.host_name = os.uname().nodename
         self.stop = Stop()
         self.restart_requested = False
         self.is_ready = False
@@ -316,7 +315,7 @@ class Node:
             self.engine.retire()
         self.presence.change(is_member=own is not None)
         self.config = replace(self.config, cluster=replace(self.config.cluster, nodes=wanted))
-        await asyncio.to_thread(write_nodes, self.home, wanted)
+        await store_nodes(self.home, wanted)
 
     def _make_own_name(self) -> OwnName | None:
         """Return None unless this node may become a member and is not one yet."""

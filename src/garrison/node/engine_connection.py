@@ -10,9 +10,9 @@ from garrison.config.home import Home
 from garrison.config.model import ManagerConfig, RemoteConfig
 from garrison.fabric.client import EngineLink
 from garrison.fabric.engine.conf import EngineSettings, inbox_of, replicas
-from garrison.fabric.engine.process import Engine, find_binary
+from garrison.fabric.engine.process_serve import Engine, find_binary
 from garrison.fabric.gateway.client import GatewayLink
-from garrison.fabric.presence import NodeInfo
+from garrison.fabric.presence_store import NodeInfo
 from garrison.ground import version
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy

@@ -20,7 +20,7 @@ from garrison.ground.errors import GarrisonError
 from garrison.ground.garbage import collect_rarely
 from garrison.ground.tasks import Stop, TaskSet, every, pause
 from garrison.node.assemble import Node
-from garrison.node.group_faults import CHECK_EVERY_S
+from garrison.node.group_faults_collect import CHECK_EVERY_S
 
 log = logging.getLogger(__name__)
 

@@ -12,7 +12,7 @@ from garrison.cluster.status.report import NodeReport
 from garrison.ground import version
 from garrison.ground.garbage import ConnectionWaves, freeze
 from garrison.pipeline.event_counts_store import REPORTED, KillLoss
-from garrison.registry.status import by_state
+from garrison.registry.statuses.model import by_state
 
 if TYPE_CHECKING:
     from garrison.node.assemble import Node

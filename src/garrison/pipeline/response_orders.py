@@ -14,7 +14,7 @@ from garrison.alerts.response import ResponseOrder, ResponseRefused, Responses
 from garrison.analysis.event import Verdict
 from garrison.config.model import ManagerConfig
 from garrison.ground.clock import Clock
-from garrison.ground.log import RateLimit
+from garrison.ground.limits.rate import RateLimit
 
 AGENT_BURST, AGENT_PER_S = 200, 20.0
 """Half of it drops responses to a real attack on one host; twice lets forged logs order twice as many."""

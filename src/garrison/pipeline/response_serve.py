@@ -19,9 +19,9 @@ from garrison.analysis.modules.assessment_results import DumpRequest
 from garrison.cluster.control.delivery_client import Delivery
 from garrison.config.model import RespondingConfig
 from garrison.ground.clock import Clock
-from garrison.ground.log import RateLimit
+from garrison.ground.limits.rate import RateLimit
 from garrison.ground.tasks import Stop, TaskSet
-from garrison.registry.status_store import AgentStatusTable
+from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire import control
 from garrison.wire.response_order import encode_table, order_for
 

@@ -19,7 +19,7 @@ from garrison.registry.lookup_store import AgentLookup
 from garrison.registry.model import Agent
 from garrison.registry.record_store import RecordStore
 from garrison.registry.replacement import NameHolder, why_not_replace
-from garrison.registry.status import AgentStatus
+from garrison.registry.statuses.model import AgentStatus
 from garrison.wire.address import is_single
 from garrison.wire.client_keys import next_id
 

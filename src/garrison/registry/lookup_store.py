@@ -6,7 +6,7 @@ from collections import OrderedDict
 
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, PeerError
-from garrison.ground.log import RateLimit
+from garrison.ground.limits.rate import RateLimit
 from garrison.registry import model
 from garrison.registry.agent_table import AgentTable
 from garrison.registry.model import Agent

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
+from garrison.fabric.batch_sink import WriteBatcher
 from garrison.fabric.link import Bucket, BucketEntry, BucketWrite
-from garrison.fabric.write_batcher import WriteBatcher
 from garrison.ground.clock import Clock
 from garrison.ground.errors import Conflict, Refused
 from garrison.registry import model

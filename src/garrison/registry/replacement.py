@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from garrison.config.model import ForceConfig
 from garrison.registry.model import Agent
-from garrison.registry.status import AgentStatus
+from garrison.registry.statuses.model import AgentStatus
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,7 +17,7 @@ from garrison.fabric.gateway.rights import ALERTS
 from garrison.fabric.link import ClusterLink
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, PeerError, Refused
-from garrison.ground.log import RateLimit
+from garrison.ground.limits.rate import RateLimit
 from garrison.ground.tasks import Stop, TaskSet, keep_running, pause
 from garrison.search.live import (
     INTEREST_EVERY_S,

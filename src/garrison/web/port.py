@@ -10,7 +10,6 @@ import asyncio
 import logging
 import socket
 import ssl
-from collections import Counter
 from collections.abc import Sequence
 
 import h11
@@ -20,6 +19,7 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
 
 from garrison.ground.clock import Clock
+from garrison.ground.limits.connections import ConnectionLimit
 from garrison.ground.listener import PortListener
 from garrison.ground.tasks import Stop, TaskSet, pause
 
@@ -65,32 +65,6 @@ MAX_HEAD_BYTES = 64 * 1024
 """Half of it refuses long lists of agents in a query; twice as much doubles the memory that a silent peer can hold."""
 
 BAD_REQUEST = b'{"title":"Bad Request","detail":"this is no request of HTTP/1.1, or its head is too long"}'
-
-
-class ConnectionLimit:
-    """Counts open connections in total and per address, and refuses those above the limits."""
-
-    def __init__(self) -> None:
-        self._by_address: Counter[str] = Counter()
-        self.refused = 0
-
-    def acquire(self, address: str) -> bool:
-        """Count one more connection of the address; False when a limit is reached."""
-        if self._by_address.total() >= MAX_CONNECTIONS or self._by_address[address] >= MAX_PER_ADDRESS:
-            self.refused += 1
-            return False
-        self._by_address[address] += 1
-        return True
-
-    def release(self, address: str) -> None:
-        """Release one connection of the address."""
-        self._by_address[address] -= 1
-        if self._by_address[address] <= 0:
-            del self._by_address[address]
-
-    def open(self) -> int:
-        """Number of connections that are open now."""
-        return self._by_address.total()
 
 
 class BoundedProtocol(H11Protocol):
@@ -196,7 +170,7 @@ class HttpPort:
             date_header=False,
             h11_max_incomplete_event_size=MAX_HEAD_BYTES,
         )
-        self.connection_limit = ConnectionLimit()
+        self.connection_limit = ConnectionLimit(MAX_CONNECTIONS, MAX_PER_ADDRESS)
         self.listening = asyncio.Event()
         self.ports: list[int] = []
         """The ports that were opened; they differ from the configured one when that is 0."""

@@ -16,8 +16,8 @@ from garrison.analysis.patterns.languages import MatchPattern, Pattern, Pcre2Pat
 from garrison.analysis.patterns.linear import search_like_pcre2
 from garrison.analysis.patterns.osregex import BadOsRegex
 from garrison.analysis.patterns.work_limit import MAX_S, WORK_LIMIT, SearchGivenUp, WorkLimit
-from tests.support import plain_patterns
 from tests.support.cost import cost_s
+from tests.support.plain import patterns as plain_patterns
 
 CLASSES = st.sampled_from(
     [rb"\d", rb"\w", rb"\s", rb"\p", rb"\D", rb"\W", rb"\S", rb"\.", rb"\(", rb"\<", rb"\|"]

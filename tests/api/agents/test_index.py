@@ -29,7 +29,7 @@ from garrison.api.http.formats import moment
 from garrison.api.http.listing import ListOptions, dotted, list_page
 from garrison.api.http.query import FieldKind
 from garrison.registry.model import Agent
-from garrison.registry.status import AgentStatus
+from garrison.registry.statuses.model import AgentStatus
 
 AT = datetime(2026, 3, 10, tzinfo=UTC)
 TEXTS = st.sampled_from(["web", "Web", "mail-9", "", "4.14.7", "Wazuh v4.9.2"])

@@ -15,7 +15,7 @@ from garrison.api.agents.statistics import MAX_PAGES, CollectorPages, agent_item
 from garrison.api.http.errors import ApiError
 from garrison.config.model import AgentConfig
 from tests.api.lab import furnish
-from tests.support.api_node import api_node
+from tests.support.api.node import api_node
 from tests.support.reference import vectors
 
 RECORDED = dict(vectors("captures/orders-tcp.json")["requests_and_answers_at_the_local_socket"])

@@ -18,8 +18,8 @@ from garrison.ground.tasks import Stop
 from garrison.search.live import AlertBatch
 from garrison.web import port as web_port
 from garrison.web import request as web_request
-from tests.support.api_node import api_node, settings_of
-from tests.support.api_port import ADDRESS, own, served
+from tests.support.api.node import api_node, settings_of
+from tests.support.api.port import ADDRESS, own, served
 from tests.support.wait import until
 
 

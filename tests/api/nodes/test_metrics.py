@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from garrison.api.nodes.metrics import Metric, encode_metrics, histogram
-from tests.support.api_node import api_node
+from tests.support.api.node import api_node
 from tests.support.dashboard import asked_series, given_series, queries
 
 REPORT: dict[str, Any] = {

@@ -17,7 +17,7 @@ from garrison.api.security.model import User
 from garrison.api.security.rights import Policy, Rights
 from garrison.api.security.rights_table import ACTIONS, NONE
 from tests.api.lab import furnish
-from tests.support.api_node import api_node
+from tests.support.api.node import api_node
 
 VALUE = "001"
 

@@ -19,7 +19,7 @@ from garrison.api.security.model import decode_security, encode_security, first_
 from garrison.api.security.store import BUCKET, DOCUMENT
 from garrison.fabric.gateway import rights
 from garrison.ground.errors import EngineLost, PeerError
-from tests.support.api_node import ApiNode, api_node, settings_of
+from tests.support.api.node import ApiNode, api_node, settings_of
 from tests.support.clock import FakeClock
 from tests.support.memory_fabric import Hub
 from tests.support.wait import until

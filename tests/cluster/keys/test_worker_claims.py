@@ -15,8 +15,8 @@ from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
 from garrison.fabric.identity.restricted_nodes import RestrictedNode
 from garrison.ground.errors import Refused
 from garrison.ground.tasks import Stop, start
-from garrison.registry.status import AgentStatus, decode_status, encode_status
-from garrison.registry.status_store import AgentStatusTable
+from garrison.registry.statuses.model import AgentStatus, decode_status, encode_status
+from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire.keepalive import Keepalive
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.gated_link import GatedLink

@@ -21,7 +21,7 @@ from garrison.cluster.status.known_nodes import (
     encode_nodes,
 )
 from garrison.cluster.status.known_nodes_store import KnownNodes
-from garrison.fabric.presence import ENTRY_S, NodeInfo, Presence
+from garrison.fabric.presence_store import ENTRY_S, NodeInfo, Presence
 from garrison.ground.errors import PeerError
 from garrison.ground.tasks import Stop, start
 from tests.support.clock import FakeClock

@@ -8,7 +8,7 @@ from msgspec.structs import replace as with_values
 
 from garrison.cluster.status.health import ClusterView, Severity, problems
 from garrison.cluster.status.lost_agents import FALL_KEPT_S, FALL_WITHIN_S, AgentLosses, losses_of, lost_since
-from garrison.registry.status import NO_KEEPALIVE, SHUTDOWN_RECEIVED, AgentStatus, disconnected, lost
+from garrison.registry.statuses.model import NO_KEEPALIVE, SHUTDOWN_RECEIVED, AgentStatus, disconnected, lost
 from tests.cluster.status.test_health import node, view
 
 AT = 1_800_000_000.0

@@ -9,10 +9,10 @@ from garrison.cluster.status.history import joined
 from garrison.console.alerts.attacks import MAX_ROWS, most_severe
 from garrison.console.alerts.charts import stacked
 from tests.console.foreign_data import fill
-from tests.console.test_overview import chart, history
-from tests.support.console_pages import console
+from tests.console.pages.test_overview import chart, history
+from tests.support.api.played import answer_of, listed
+from tests.support.console.pages import console
 from tests.support.played import played
-from tests.support.played_api import answer_of, listed
 
 
 def alert(level: int, rule: str, agent: str = "001") -> dict[str, Any]:

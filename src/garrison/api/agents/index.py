@@ -34,7 +34,7 @@ from garrison.api.agents.items import (
 )
 from garrison.api.http.listing import ItemTable, ValueCache, order_of
 from garrison.registry.model import Agent
-from garrison.registry.status import AgentStatus
+from garrison.registry.statuses.model import AgentStatus
 
 StatusOf = Callable[[str], AgentStatus | None]
 

@@ -18,7 +18,7 @@ from garrison.api.http.query import FieldKind
 from garrison.api.security.rights import Facts
 from garrison.ground import version
 from garrison.registry.model import Agent
-from garrison.registry.status import AgentStatus
+from garrison.registry.statuses.model import AgentStatus
 from garrison.wire.keepalive import Keepalive, decode_keepalive
 
 MANAGER_ID = "000"

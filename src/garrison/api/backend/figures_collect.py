@@ -12,7 +12,7 @@ from garrison.cluster.commands import CommandDependencies
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError
 from garrison.ground.log import LevelCounter
-from garrison.registry.status import by_state
+from garrison.registry.statuses.model import by_state
 
 LAG_WITHIN_S = 1.0
 """Half of it leaves the lag out on slow lines; twice as long delays the metrics while the engine hangs."""

@@ -44,7 +44,7 @@ from garrison.ground.entropy import Entropy
 from garrison.ground.log import OssecFormatter, add_file
 from garrison.ground.tasks import Stop, TaskSet, every, keep_running
 from garrison.pipeline.logtest_server import LogTestServer
-from garrison.registry.status_store import AgentStatusTable
+from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
 from garrison.search.cluster_serve import AlertSearch
 from garrison.search.stream_serve import AlertStream

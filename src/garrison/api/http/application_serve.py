@@ -16,7 +16,6 @@ from typing import Any
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply
 from garrison.api.http.errors import ApiError, failure, malformed, translated
-from garrison.api.http.limits import GLOBAL_FACTOR, Window
 from garrison.api.http.parameters import parsed_path, parsed_query
 from garrison.api.http.request import (
     RequestHead,
@@ -36,12 +35,17 @@ from garrison.api.security.declared_rights import answering_node, demand_declare
 from garrison.api.security.model import User
 from garrison.api.security.rights import Policy, Rights
 from garrison.ground.errors import GarrisonError
+from garrison.ground.limits.rate import WindowLimit
 from garrison.shared.precondition import wanted_by
 from garrison.web.request import PeerLeft
 
 log = logging.getLogger(__name__)
 
 LOG_IN, RUN_AS = "/security/user/authenticate", "/security/user/authenticate/run_as"
+GLOBAL_FACTOR = 10
+"""Limit of all clients together, as a multiple of one client's. Half of it lets five busy clients lock out the
+others; twice as much allows twice the load."""
+
 MAX_CONTEXT_BYTES = 8192
 """Half of it refuses log-ins with long lists of groups; twice as many make each log-in compare more values."""
 
@@ -85,8 +89,8 @@ class Application:
         self.connections: Callable[[], int] = lambda: 0
         most = api.settings.get("access.max_request_per_minute")
         is_global = api.settings.get("access.legacy_global_counter")
-        self._client_limit = Window(0 if is_global else most)
-        self._total_limit = Window(most if is_global else most * GLOBAL_FACTOR)
+        self._client_limit = WindowLimit(None if is_global else most or None)
+        self._total_limit = WindowLimit((most if is_global else most * GLOBAL_FACTOR) or None)
         self._lenient = frozenset(api.settings.get("compat.lenient"))
 
     async def answer(self, head: RequestHead, read_body: ReadBody) -> ApiReply:

@@ -15,7 +15,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from garrison.api.http.errors import ApiError, failure
-from garrison.api.http.limits import Attempts
 from garrison.api.http.settings import ApiSettings
 from garrison.api.security import context, passwords
 from garrison.api.security.model import User
@@ -25,6 +24,7 @@ from garrison.api.security.token import TokenClaims
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import PeerError
+from garrison.ground.limits.rate import WindowLimit
 from garrison.ground.log import printable
 
 log = logging.getLogger(__name__)
@@ -76,7 +76,7 @@ class Accounts:
         self.store = store
         self._clock = clock
         self._entropy = entropy
-        self._attempts = Attempts(
+        self._attempts = WindowLimit(
             settings.get("access.max_login_attempts"), settings.get("access.block_time")
         )
         self._hashing = hashing_pool(settings.get("authentication_pool_size"))
@@ -120,7 +120,7 @@ class Accounts:
         return self.store.keys().sign(caller.claims, now, min(self.store.security().token_s, left_s))
 
     async def _authenticated_user(self, name: str, password: str, address: str) -> User:
-        blocked_s = self._attempts.begin(address, self._clock.monotonic())
+        blocked_s = self._attempts.take(address, self._clock.monotonic())
         if blocked_s:
             raise failure(6000, Retry_After=str(int(blocked_s) + 1))
         user = await self._checked(name, password)
@@ -130,7 +130,7 @@ class Accounts:
                 "Log-in to the API refused: user '%s' from %s", printable(name, 64), printable(address, 60)
             )
             raise unauthorized("Invalid credentials", "Basic")
-        self._attempts.succeeded(address)
+        self._attempts.give_back(address)
         return user
 
     async def checked_caller(self, name: str, password: str, address: str) -> Caller:

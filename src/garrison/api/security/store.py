@@ -42,7 +42,7 @@ from garrison.ground.errors import (
     StoreError,
     WrongRevision,
 )
-from garrison.ground.log import RateLimit
+from garrison.ground.limits.rate import RateLimit
 from garrison.ground.tasks import Stop, TaskSet, keep_running, pause
 
 log = logging.getLogger(__name__)

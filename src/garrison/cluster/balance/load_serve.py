@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from garrison.cluster.balance.rate import Rate, shown_rate
-from garrison.fabric.presence import Presence
+from garrison.fabric.presence_store import Presence
 from garrison.ground.clock import Clock
 from garrison.ground.tasks import Stop, every
 

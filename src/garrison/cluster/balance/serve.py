@@ -22,13 +22,13 @@ from garrison.cluster.balance.plan import (
 from garrison.cluster.balance.state import REFUSED_FOR_S, AgentPlacement, BalanceState, Health
 from garrison.cluster.drain.store import DrainMarks
 from garrison.config.model import BalanceConfig
-from garrison.fabric.lease import Lease
-from garrison.fabric.presence import NodeInfo, Presence
+from garrison.fabric.lease_store import Lease
+from garrison.fabric.presence_store import NodeInfo, Presence
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, Refused
 from garrison.ground.tasks import Stop, every
-from garrison.registry.status import AgentStatus
-from garrison.registry.status_store import AgentStatusTable
+from garrison.registry.statuses.model import AgentStatus
+from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire.names import compare_versions
 
 log = logging.getLogger(__name__)

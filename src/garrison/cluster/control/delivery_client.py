@@ -19,7 +19,7 @@ from garrison.cluster.control.arguments import Arguments
 from garrison.fabric.client import EngineLink
 from garrison.ground.batches import batched
 from garrison.ground.errors import FabricError, PeerError, Refused
-from garrison.registry.status_store import AgentStatusTable
+from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire import control
 
 log = logging.getLogger(__name__)

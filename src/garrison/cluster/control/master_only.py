@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 from garrison.cluster.control.arguments import Arguments
 from garrison.cluster.control.server import Command
-from garrison.fabric.lease import Lease
+from garrison.fabric.lease_store import Lease
 from garrison.fabric.link import ClusterLink, NodeAway
 from garrison.ground.clock import Clock
 from garrison.ground.errors import Refused

@@ -18,7 +18,7 @@ from garrison.cluster.drain.plan import NeighborNode, blocker
 from garrison.cluster.drain.serve import Draining
 from garrison.cluster.drain.store import DrainMark, DrainMarks
 from garrison.fabric.link import NodeAway
-from garrison.fabric.presence import NodeInfo
+from garrison.fabric.presence_store import NodeInfo
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, Refused
 from garrison.ground.log import ClusterAdapter

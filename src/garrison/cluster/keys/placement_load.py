@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from garrison.config.home import Home
 from garrison.config.model import ClusterConfig, ManagerConfig
 from garrison.config.sections.cluster import EVERYWHERE, OWN_NODE
-from garrison.fabric.engine.process import own_member
+from garrison.fabric.engine.process_serve import own_member
 from garrison.fabric.identity.bundle import MAX_BYTES, IdentityBundle, decode_bundle
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import ConfigError, Fault, PeerError

@@ -14,7 +14,7 @@ from garrison.cluster.control.master_only import MasterOnly
 from garrison.cluster.control.server import Command
 from garrison.cluster.keys.cluster_keys import ClusterKeys, is_key
 from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
-from garrison.fabric.presence import NodeInfo
+from garrison.fabric.presence_store import NodeInfo
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import EngineAway, FabricError, Refused

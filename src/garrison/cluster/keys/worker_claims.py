@@ -1,7 +1,7 @@
 """Checks with the other nodes before a status from a node with an issued identity is stored.
 
-See `garrison.registry.claims`. A trusted node keeps an agent that is connected to it. Another restricted node is not
-asked, because a stolen one could claim every agent.
+See `garrison.registry.statuses.claims`. A trusted node keeps an agent that is connected to it.
+Another restricted node is not asked, because a stolen one could claim every agent.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
 from garrison.fabric.link import BucketEntry, ClusterLink
 from garrison.ground.clock import Clock
 from garrison.ground.errors import EngineAway, FabricError, PeerError, Refused
-from garrison.registry import claims
-from garrison.registry.status import decode_report, encode_status
-from garrison.registry.status_store import AgentStatusTable
+from garrison.registry.statuses import claims
+from garrison.registry.statuses.model import decode_report, encode_status
+from garrison.registry.statuses.store import AgentStatusTable
 
 CLAIM_WITHIN_S = 1.0
 """Time for the other node's answer while an agent waits. Halved, a busy node counts as down; doubled, agents wait for

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -14,10 +15,10 @@ from garrison.config.home import Home
 from garrison.config.load import load_manager
 from garrison.config.nodes_edit import with_nodes
 from garrison.fabric.client import EngineLink
-from garrison.fabric.lease import Lease
+from garrison.fabric.lease_store import Lease
 from garrison.fabric.link import BucketEntry, Removed
 from garrison.fabric.peers_client import CountedPeer, EnginePeers
-from garrison.fabric.presence import Presence
+from garrison.fabric.presence_store import Presence
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, GarrisonError, PeerError, Refused, StoreError
 from garrison.ground.files import write_atomic
@@ -220,3 +221,8 @@ class Membership:
             log.info("The engine's members are settled")
         self._pending_reason = why
         self._checks += 1
+
+
+async def store_nodes(home: Home, members: tuple[str, ...]) -> None:
+    """Run `write_nodes` in a thread, so that a slow disk does not block the node."""
+    await asyncio.to_thread(write_nodes, home, members)

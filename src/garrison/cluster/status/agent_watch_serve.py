@@ -12,8 +12,8 @@ from garrison.config.model import GlobalConfig
 from garrison.ground.clock import Clock
 from garrison.ground.tasks import Stop, every
 from garrison.registry.model import Agent
-from garrison.registry.status import NO_KEEPALIVE
-from garrison.registry.status_store import AgentStatusTable
+from garrison.registry.statuses.model import NO_KEEPALIVE
+from garrison.registry.statuses.store import AgentStatusTable
 
 log = logging.getLogger(__name__)
 

@@ -22,11 +22,11 @@ from garrison.cluster.status.known_nodes import KnownNode
 from garrison.cluster.status.lost_agents import losses_of
 from garrison.cluster.status.report import NodeReport, decode_report_text, encode_report
 from garrison.fabric.client import EngineLink
-from garrison.fabric.presence import NodeInfo
+from garrison.fabric.presence_store import NodeInfo
 from garrison.fabric.terms import read_terms
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, PeerError, Refused
-from garrison.registry.status import AgentStatus
+from garrison.registry.statuses.model import AgentStatus
 
 ANSWER_WITHIN_S = 2.0
 """Time for a node's report. Halved, busy nodes are shown as silent; doubled, a node that is down delays the status for

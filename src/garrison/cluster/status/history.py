@@ -15,7 +15,7 @@ from typing import Any, get_args
 
 from garrison.alerts.tally import AlertCounts, median_s
 from garrison.ground.errors import PeerError
-from garrison.registry.status import State
+from garrison.registry.statuses.model import State
 
 STEP_S = 60
 MAX_MINUTES = 1440

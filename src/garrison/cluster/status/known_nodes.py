@@ -1,6 +1,6 @@
 """The nodes that belong to the cluster, including those that do not run now. Pure.
 
-The entry of a live node ends ten seconds after the node does (`garrison.fabric.presence`). This list keeps the node
+The entry of a live node ends ten seconds after the node does (`garrison.fabric.presence_store`). This list keeps the node
 until an operator dismisses it, so that searches, the map and the status can name a node that is down.
 
     bucket `known_nodes`, key: the node's name

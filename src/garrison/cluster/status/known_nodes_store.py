@@ -16,7 +16,7 @@ from garrison.cluster.status.known_nodes import (
     encode_nodes,
 )
 from garrison.fabric.link import BucketEntry, CaughtUp, ClusterLink
-from garrison.fabric.presence import Presence
+from garrison.fabric.presence_store import Presence
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, PeerError, StoreError
 from garrison.ground.files import write_atomic

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
-from garrison.registry.status import NO_KEEPALIVE, SHUTDOWN_RECEIVED, AgentStatus
+from garrison.registry.statuses.model import NO_KEEPALIVE, SHUTDOWN_RECEIVED, AgentStatus
 
 FALL_WITHIN_S = 300.0
 """Losses within this time count as one. Halved, a slow loss is split in two; doubled, laptops that leave in the evening

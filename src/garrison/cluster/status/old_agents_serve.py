@@ -12,7 +12,7 @@ from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, Refused
 from garrison.ground.tasks import Stop, every
 from garrison.registry.model import Agent
-from garrison.registry.status import AgentStatus
+from garrison.registry.statuses.model import AgentStatus
 
 log = logging.getLogger(__name__)
 

@@ -57,7 +57,7 @@ async def agent(visit: Visit) -> Page:
             "changes": await _changes(visit, found["id"]),
             "configurations": CONFIGURATIONS,
         }
-    return Page("agent.html", values)
+    return Page("agents/agent.html", values)
 
 
 async def _agent(visit: Visit) -> dict[str, Any]:
@@ -106,7 +106,7 @@ async def running(visit: Visit) -> Page:
     else:
         part = None
     return Page(
-        "agent_running.html",
+        "agents/running.html",
         {
             "agent": found,
             "configurations": CONFIGURATIONS,

@@ -54,7 +54,7 @@ async def agents(visit: Visit) -> Page:
     found = await visit.try_get("/agents", **asked)
     rows = [complete_agent(each) for each in found.value["affected_items"]] if found.value else []
     return Page(
-        "agents.html",
+        "agents/list.html",
         {
             "found": found,
             "agents": rows,
@@ -126,7 +126,7 @@ async def selected(visit: Visit) -> Outcome:
         return Redirect(back)
     needs_group = act in ("assign", "unassign")
     return Page(
-        "agents_selected.html",
+        "agents/selected.html",
         {
             "plan": agent_order.plan(act, found, group=group, with_active=bool(visit.query["active"])),
             "groups": await names(visit, "/groups") if needs_group else [],
@@ -193,7 +193,7 @@ def _give_many(visit: Visit, order: BulkOrder, back: str) -> Redirect:
 async def progress(visit: Visit) -> Outcome:
     """Show the progress of the session's last long order."""
     found = visit.session.progress
-    return Redirect("/agents") if found is None else Page("agents_progress.html", {"progress": found})
+    return Redirect("/agents") if found is None else Page("agents/progress.html", {"progress": found})
 
 
 def _done(order: BulkOrder, count: str) -> TranslatedText:

@@ -48,7 +48,7 @@ async def alerts(visit: Visit) -> Outcome:
     found, counted = await visit.try_get_all(("/x/v1/alerts", page), _counting(wanted))
     data = found.value or {"affected_items": [], "total_affected_items": 0}
     return Page(
-        "alerts.html",
+        "alerts/list.html",
         {
             **_chart(visit, wanted, counted),
             "found": found,
@@ -73,7 +73,7 @@ async def chart(visit: Visit) -> Page:
     """Return the charts above the list, which the live view updates."""
     wanted = wanted_of(visit.query, is_live=visit.query["live"] == "yes")
     path, asked = _counting(wanted)
-    return Page("alerts_chart.html", _chart(visit, wanted, await visit.try_get(path, **asked)))
+    return Page("alerts/chart.html", _chart(visit, wanted, await visit.try_get(path, **asked)))
 
 
 async def stream(visit: Visit) -> File:

@@ -21,7 +21,7 @@ async def drift(visit: Visit) -> Page:
     found = await visit.get("/x/v1/drift", all=shows_all)
     both = [*found["settings"], *found["files"]]
     return Page(
-        "drift.html",
+        "cluster/drift.html",
         {
             "found": found,
             "shows_all": shows_all,
@@ -36,10 +36,12 @@ async def drift(visit: Visit) -> Page:
 async def file(visit: Visit) -> Page:
     """Show the difference of one file on a node."""
     found = await visit.get("/x/v1/drift/diff", node=visit.query["node"], file=visit.query["file"])
-    return Page("drift_file.html", {"title": f"{found['node']}: {found['file']}", "diff": found["diff"]})
+    return Page(
+        "cluster/drift_file.html", {"title": f"{found['node']}: {found['file']}", "diff": found["diff"]}
+    )
 
 
 async def version(visit: Visit) -> Page:
     """Show the changes of one version of the pushed configuration."""
     found = await visit.get(f"/x/v1/config/versions/{path_part(visit.parts['number'])}/diff")
-    return Page("drift_file.html", {"title": f"#{found['version']}", "diff": found["diff"]})
+    return Page("cluster/drift_file.html", {"title": f"#{found['version']}", "diff": found["diff"]})

@@ -29,7 +29,7 @@ def routes() -> list[PageRoute]:
 async def enroll(visit: Visit) -> Page:
     """Show the form with its commands. With `only=recent`, show only the newest agents, for updates of the page."""
     if visit.query["only"] == "recent":
-        return Page("enroll_recent.html", {"recent": await _recent(visit)})
+        return Page("agents/enroll_recent.html", {"recent": await _recent(visit)})
     return await _page(visit, visit.query)
 
 
@@ -86,7 +86,7 @@ async def _page(
     if is_revealed:
         order["reveal"] = True
     return Page(
-        "enroll.html",
+        "agents/enroll.html",
         {
             "selection": selection,
             "has_own": selection["os"] in OF_OWN_AGENT,

@@ -26,7 +26,7 @@ async def failover(visit: Visit) -> Page:
     end = visit.at.timestamp()
     history = await visit.try_get("/x/v1/history", minutes=min(1440, hours * 60))
     return Page(
-        "failover.html",
+        "cluster/failover.html",
         {
             "found": found,
             "hours": hours,

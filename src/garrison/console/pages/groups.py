@@ -42,7 +42,7 @@ async def groups(visit: Visit) -> Page:
     offset = visit.query.whole("offset", 0, 10**6)
     asked = {"search": visit.query["search"], "sort": visit.query["sort"]}
     return Page(
-        "groups.html",
+        "agents/groups.html",
         {
             "found": await visit.get("/groups", **asked, offset=offset, limit=ROWS),
             "query": visit.query,
@@ -77,7 +77,7 @@ async def file(visit: Visit) -> Outcome:
     draft = draft_of_file(content) if len(content) <= MAX_SHOWN_BYTES else None
     if visit.query["save"] or draft is None:
         return File(content, "application/octet-stream", name)
-    return Page("group_file.html", {"group": of_group, "file": name, "text": draft.text})
+    return Page("agents/group_file.html", {"group": of_group, "file": name, "text": draft.text})
 
 
 # -- the editor ---------------------------------------------------------------------------------------------------------
@@ -86,7 +86,7 @@ async def file(visit: Visit) -> Outcome:
 async def group(visit: Visit) -> Page:
     """Show the editor with the saved text. With `only=step`, show only the agents' state, for updates."""
     if visit.query["only"] == "step":
-        return Page("group_step.html", {"group": visit.parts["group"], "step": await _step(visit)})
+        return Page("agents/group_step.html", {"group": visit.parts["group"], "step": await _step(visit)})
     draft = draft_of_file(await _saved(visit) or b"")
     findings = await _findings(visit, draft) if draft else None
     return await _editor(visit, draft, findings, is_saved=True)
@@ -182,7 +182,7 @@ async def _editor(
             if changes.value and changes.value["affected_items"]
             else None,
         }
-    return Page("group.html", values, status)
+    return Page("agents/group.html", values, status)
 
 
 async def _step(visit: Visit) -> PageData:

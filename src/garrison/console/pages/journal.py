@@ -18,7 +18,7 @@ async def journal(visit: Visit) -> Page:
     offset, search = visit.query.whole("offset", 0, 10**6), visit.query["search"]
     found = await visit.get("/x/v1/journal", limit=ROWS, offset=offset, search=search)
     return Page(
-        "journal.html",
+        "cluster/journal.html",
         {
             "rows": found["affected_items"],
             "total": found["total_affected_items"],

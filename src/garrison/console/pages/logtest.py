@@ -53,7 +53,7 @@ async def run(visit: Visit) -> Page:
 
 
 def _page(visit: Visit, trials: list[LogTestResult], token: str, left_out: int = 0) -> Page:
-    return Page("logtest.html", {**tried(visit.form, trials, left_out), "token": token})
+    return Page("rules/logtest.html", {**tried(visit.form, trials, left_out), "token": token})
 
 
 # -- what the editor of rules tries too ---------------------------------------------------------------------------------

@@ -21,7 +21,7 @@ async def lost(visit: Visit) -> Page:
     """Show all lost agents, the latest loss first."""
     offset = visit.query.whole("offset", 0, 10**8)
     found = await visit.get(PATH, offset=offset, limit=ROWS)
-    return Page("agents_lost.html", {"found": found, "offset": offset, "limit": ROWS, "query": visit.query})
+    return Page("agents/lost.html", {"found": found, "offset": offset, "limit": ROWS, "query": visit.query})
 
 
 async def lost_of(visit: Visit, agents: Iterable[Mapping[str, Any]]) -> dict[str, float]:

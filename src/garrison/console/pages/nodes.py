@@ -24,7 +24,7 @@ def routes() -> list[PageRoute]:
 
 async def nodes(visit: Visit) -> Page:
     """Show all nodes with their load, and the engine's members."""
-    return Page("nodes.html", {"cluster": await visit.get("/x/v1/topology")})
+    return Page("cluster/nodes.html", {"cluster": await visit.get("/x/v1/topology")})
 
 
 async def node(visit: Visit) -> Page:
@@ -46,7 +46,7 @@ async def node(visit: Visit) -> Page:
         level=level if level in LEVELS else None,
     )
     return Page(
-        "node.html",
+        "cluster/node.html",
         {
             "name": name,
             "node": found,

@@ -33,11 +33,11 @@ async def overview(visit: Visit) -> Page:
     only = visit.query["only"]
     values: dict[str, Any] = {"has_attacks": only != "cluster", "has_cluster": only != "attacks"}
     if only == "cluster":
-        return Page("overview.html", values | await _cluster(visit))
+        return Page("cluster/overview.html", values | await _cluster(visit))
     if only == "attacks":
-        return Page("overview.html", values | await _attacks(visit))
+        return Page("cluster/overview.html", values | await _attacks(visit))
     found = await run_all(_attacks(visit), _cluster(visit), name="console.overview")
-    return Page("overview.html", values | found[0] | found[1])
+    return Page("cluster/overview.html", values | found[0] | found[1])
 
 
 async def _attacks(visit: Visit) -> dict[str, Any]:

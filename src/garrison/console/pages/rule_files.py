@@ -54,7 +54,7 @@ async def files(visit: Visit) -> Page:
     ]
     rows.sort(key=lambda item: (not is_own(item), item["kind"] != "rules", item["filename"]))
     faults = [part.fault for part in found.values() if part.fault]
-    return Page("rules_files.html", {"items": rows, "faults": faults, "is_own": is_own})
+    return Page("rules/files.html", {"items": rows, "faults": faults, "is_own": is_own})
 
 
 async def new(visit: Visit) -> Redirect:
@@ -141,7 +141,7 @@ class _File:
             "copied": "",
             **logtest.tried(self.visit.form, ()),
         }
-        return Page("rules_editor.html", {**values, **more})
+        return Page("rules/editor.html", {**values, **more})
 
 
 def _fault(what: str, expected: str = "") -> dict[str, Any]:

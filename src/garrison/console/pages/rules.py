@@ -56,7 +56,7 @@ async def rules(visit: Visit) -> Page:
         **_part_of_list(visit),
     )
     return Page(
-        "rules.html", {**_shown(visit, found.value), "found": found, "levels": LEVELS, "least": least}
+        "rules/list.html", {**_shown(visit, found.value), "found": found, "levels": LEVELS, "least": least}
     )
 
 
@@ -70,13 +70,13 @@ async def decoders(visit: Visit) -> Page:
         **_part_of_list(visit),
     )
     shown = _shown(visit, found.value)
-    return Page("rules_decoders.html", {**shown, "found": found, "conditions_of": conditions_of})
+    return Page("rules/decoders.html", {**shown, "found": found, "conditions_of": conditions_of})
 
 
 async def lists(visit: Visit) -> Page:
     """Show the CDB lists without their content, which may be long."""
     found = await visit.try_get("/lists/files", search=visit.query["search"], **_part_of_list(visit))
-    return Page("rules_lists.html", {**_shown(visit, found.value), "found": found})
+    return Page("rules/lists.html", {**_shown(visit, found.value), "found": found})
 
 
 def _part_of_list(visit: Visit) -> dict[str, Any]:
@@ -109,7 +109,7 @@ async def rule(visit: Visit) -> Page:
     children = children_of(near["affected_items"], item["id"])
     fired = await visit.try_get("/x/v1/alerts/histogram", rule=identity, since=FIRED, buckets=BARS)
     return Page(
-        "rule.html",
+        "rules/rule.html",
         {
             "rule": item,
             "others": [each for each in versions if each is not item],

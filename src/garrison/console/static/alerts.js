@@ -1,12 +1,12 @@
 // Live alerts. Texts of alerts enter the page only as text. The server makes the links, with words in braces for the values.
 
-const MOST_ROWS = 500;
-const MOST_WAITING = 500;
+const MAX_ROWS = 500;
+const MAX_WAITING = 500;
 const STEP_MS = 250;
 const SAME_WITHIN_MS = 5000;
 const NEWS_EVERY_MS = 10000;
-const MOST_SHOWN = 16000;
-const MOST_FACTS = 40;
+const MAX_SHOWN = 16000;
+const MAX_FACTS = 40;
 const FOREIGN = /\p{Surrogate}/gu; // what stands for bytes of a log that are no UTF-8
 const read = new URLSearchParams(location.search).get("read");
 const foreign = read === "gb18030" ? new TextDecoder(read) : null;
@@ -56,7 +56,7 @@ function readable(text) {
 function shown(value) {
   if (value === undefined || value === null) return "";
   const text = Array.isArray(value) ? value.map(shown).join(", ") : typeof value === "object" ? json(value) : String(value);
-  return readable(text.length > MOST_SHOWN ? `${text.slice(0, MOST_SHOWN)} …` : text);
+  return readable(text.length > MAX_SHOWN ? `${text.slice(0, MAX_SHOWN)} …` : text);
 }
 
 const json = (value, indent) => JSON.stringify(value, (_, each) => (typeof each === "string" ? readable(each) : each), indent);
@@ -83,7 +83,7 @@ function* leaves(value, name, depth) {
 
 function addFacts(row, data) {
   const facts = row.querySelector("[data-f=facts]");
-  let room = MOST_FACTS;
+  let room = MAX_FACTS;
   for (const [name, value] of leaves(data, "", 0)) {
     if (!room--) return;
     for (const [kind, text] of [["dt", name], ["dd", value]]) {
@@ -163,7 +163,7 @@ function step() {
     for (const each of waiting) add(each);
     waiting = [];
     missed = unseen = null;
-    while (list.rows.length > MOST_ROWS) list.lastElementChild.remove();
+    while (list.rows.length > MAX_ROWS) list.lastElementChild.remove();
     for (const [key, each] of recent) {
       if (performance.now() - each.came < SAME_WITHIN_MS) break;
       recent.delete(key);
@@ -192,7 +192,7 @@ function onAlert(event) {
   waiting.push({ alert, came: performance.now() });
   news.count += 1;
   if (alert.rule?.level > 11) news.high += 1;
-  if (waiting.length > MOST_WAITING) {
+  if (waiting.length > MAX_WAITING) {
     const at = Date.parse(waiting.shift().alert.timestamp) || Date.now();
     miss(1, at, at + 1000);
   }

@@ -27,7 +27,7 @@ from garrison.fabric.link import (
     FileStore,
     Removed,
 )
-from garrison.fabric.stream_read import present_entries, without_ghosts
+from garrison.fabric.stream_load import present_entries, without_ghosts
 from garrison.ground.errors import FabricError, PeerError, WrongRevision
 from garrison.ground.tasks import Stop
 

@@ -27,7 +27,8 @@ from garrison.ground.errors import (
     Refused,
     WrongRevision,
 )
-from garrison.ground.log import RateLimit, printable
+from garrison.ground.limits.rate import RateLimit
+from garrison.ground.log import printable
 from garrison.ground.tasks import Stop, TaskSet, keep_running, pause, start
 
 log = logging.getLogger(__name__)

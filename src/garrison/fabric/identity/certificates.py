@@ -17,7 +17,6 @@ Source of the choice: docs/decisions/002-trust-from-the-cluster-key.md.
 from __future__ import annotations
 
 import ipaddress
-import ssl
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -222,18 +221,6 @@ def write_identity(
     write_atomic(files.key, leaf.key_pem, 0o600)
     write_atomic(files.certificate, leaf.certificate_pem, 0o600)
     return files
-
-
-def client_context(files: IdentityFiles) -> ssl.SSLContext:
-    """The TLS settings of a client of the engine: TLS 1.3, this node's certificate, and only the cluster's authority."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.minimum_version = ssl.TLSVersion.TLSv1_3
-    try:
-        context.load_verify_locations(cafile=str(files.authority))
-        context.load_cert_chain(certfile=str(files.certificate), keyfile=str(files.key))
-    except OSError as error:
-        raise StoreError(str(files.certificate.parent), error.strerror or str(error)) from error
-    return context
 
 
 def _name(common: str, cluster_name: str, unit: str) -> x509.Name:

@@ -1,0 +1,1 @@
+"""The session of one agent, without its socket: data in, effects out."""

@@ -1,0 +1,113 @@
+"""Turns the decrypted messages of one agent into effects. Pure.
+
+Events are collected until `take_events`, so that one read of the connection gives one `Deliver`.
+Source: spec/agent-channel.md 4.1, 4.2, 5.3; vectors manager-control.json.
+"""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import dataclass
+
+from garrison.channel.ports import AgentEvent
+from garrison.channel.protocol.effects import (
+    AdmitAgent,
+    AgentEnded,
+    Answered,
+    ChannelLogLine,
+    Deliver,
+    Effect,
+    KeepaliveCame,
+    RefusedVersion,
+    SendMessage,
+)
+from garrison.ground.errors import PeerError
+from garrison.ground.log import printable
+from garrison.registry.model import Agent
+from garrison.wire import control
+from garrison.wire.enroll_line import HIGHER_VERSION
+from garrison.wire.event_line import decode_event
+from garrison.wire.keepalive import Keepalive
+from garrison.wire.names import compare_versions
+
+NO_VERSION = "Couldn't retrieve version"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Rules:
+    """The settings of a session. `our_version` is the newest protocol level, such as `v4.14.7`."""
+
+    our_version: str
+    allow_higher_versions: bool = True
+    verify_counters: bool = False
+    """Refuse each message whose counters are not higher than the last ones."""
+    asks_on_old_counters: bool = False
+    """An agent that connects with counters that were used before must answer a question first."""
+    is_udp: bool = False
+
+
+class MessageReader:
+    """Reads the messages of one session."""
+
+    __slots__ = ("_early_keepalive", "_events", "_keepalive", "_keepalive_hash", "_rules")
+
+    def __init__(self, rules: Rules) -> None:
+        self._rules = rules
+        self._events: list[AgentEvent] = []
+        self._keepalive: Keepalive | None = None
+        self._keepalive_hash = 0
+        self._early_keepalive: Keepalive | None = None
+        """A keepalive that came without a hello. It is reported once the agent is admitted."""
+
+    def read(self, agent: Agent, message: bytes, at: float, *, is_greeted: bool) -> list[Effect]:
+        """The effects of a message; empty for an event, which `take_events` returns."""
+        if control.is_control(message):
+            return self.take_events() + self._read_control(agent, message, is_greeted=is_greeted)
+        try:
+            event = decode_event(message)
+        except PeerError:
+            return []
+        if not message.startswith(b"keepalive", 2):
+            self._events.append(AgentEvent(agent, event.queue, event.location, event.text, at))
+        return []
+
+    def take_events(self) -> list[Effect]:
+        """The collected events as one `Deliver`; empty without events."""
+        if not self._events:
+            return []
+        events, self._events = self._events, []
+        return [Deliver(tuple(events))]
+
+    def greeting(self, agent: Agent) -> Effect:
+        """The answer to an admitted agent, or its early keepalive, which is answered too."""
+        keepalive, self._early_keepalive = self._early_keepalive, None
+        return SendMessage(control.ACK) if keepalive is None else KeepaliveCame(agent, keepalive)
+
+    def _read_control(self, agent: Agent, message: bytes, *, is_greeted: bool) -> list[Effect]:
+        if is_greeted and self._keepalive is not None and hash(message) == self._keepalive_hash:
+            return [KeepaliveCame(agent, self._keepalive)]  # agents repeat the same keepalive for days
+        match control.decode_from_agent(message):
+            case control.Startup() as startup:
+                return self._read_startup(agent, startup)
+            case Keepalive() as keepalive if is_greeted:
+                self._keepalive, self._keepalive_hash = keepalive, hash(message)
+                return [KeepaliveCame(agent, keepalive)]
+            case Keepalive() as keepalive:
+                self._early_keepalive = keepalive
+                return [AdmitAgent(agent, None, is_hello=False)]
+            case control.Shutdown():
+                return [AgentEnded(agent)]
+            case control.AgentAnswer(counter=counter, body=body):
+                return [Answered(agent, counter, body)]
+            case control.UnknownControl(text=text):
+                shown = printable(text, 60)
+                line = f"Invalid message from agent: '{agent.name}' ({agent.id}): {shown}"
+                return [ChannelLogLine(logging.WARNING, line)]
+
+    def _read_startup(self, agent: Agent, startup: control.Startup) -> list[Effect]:
+        if startup.problem == "no version":
+            return [RefusedVersion(agent, 2), SendMessage(control.encode_err(NO_VERSION))]
+        is_higher = startup.version and compare_versions(startup.version, self._rules.our_version) > 0
+        if is_higher and not self._rules.allow_higher_versions:
+            return [RefusedVersion(agent, 1), SendMessage(control.encode_err(HIGHER_VERSION))]
+        return [AdmitAgent(agent, startup.version[:32] if startup.version else None)]

@@ -1,0 +1,184 @@
+"""Reads a stream of the engine in order, through a consumer that the engine controls.
+
+Source: NATS ADR-17 (ordered consumers).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import aclosing, suppress
+
+from nats.aio.msg import Msg
+from nats.js.api import AckPolicy, ConsumerConfig, DeliverPolicy
+
+from garrison.fabric.link import BucketEntry, CaughtUp, Change, Removed
+from garrison.fabric.session_client import OPERATION_TIMEOUT_S, EngineSession
+from garrison.ground.errors import EngineAway, FabricError
+from garrison.ground.tasks import start
+
+log = logging.getLogger(__name__)
+
+HEARTBEAT_S = 1.0
+"""Interval of the engine's heartbeats. Halved: twice as many messages. Doubled: a lost consumer is noticed later."""
+
+STALE_S = 3.5
+"""Silence after which a watch begins again; more than three heartbeats. Halved: short delays interrupt watches. Doubled:
+changes may arrive this much later after a silent loss."""
+
+_CONSUMER_IDLE_S = 15.0
+"""Time after which the engine deletes a consumer without a reader. Halved: a slow network may lose its watch. Doubled:
+dead consumers use memory for longer."""
+
+
+def delivery(reply: str) -> tuple[int, int, int]:
+    """The sequence in the stream, the sequence of the consumer, and the number of pending messages, from a reply
+    subject.
+
+        $JS.ACK[.domain.account].stream.consumer.delivered.STREAM.CONSUMER.time.PENDING[.token]
+
+    The client library's own parser takes a tenth of the time in which a large bucket is read. `EngineAway` for
+    another form: the watch then begins again.
+    """
+    words = reply.split(".")
+    first = 5 if len(words) == 9 else 7
+    try:
+        if words[:2] != ["$JS", "ACK"] or len(words) == 10:
+            raise ValueError(reply)
+        return int(words[first]), int(words[first + 1]), int(words[first + 3])
+    except (ValueError, IndexError) as error:
+        raise EngineAway("a message of the engine without its sequence") from error
+
+
+class MessageFeed:
+    """Messages of one consumer in order, until `ending` is done.
+
+    The engine's flow control limits their number; see `answer_control`.
+    """
+
+    def __init__(self, ending: asyncio.Task[None]) -> None:
+        self._messages: deque[Msg] = deque()
+        self._arrived = asyncio.Event()
+        self._ending = ending
+        ending.add_done_callback(lambda _: self._arrived.set())
+
+    async def take(self, message: Msg) -> None:
+        self._messages.append(message)
+        self._arrived.set()
+
+    async def next(self) -> Msg | None:
+        """The next message; None at the end, or after STALE_S of silence."""
+        if not self._messages and not self._ending.done():
+            self._arrived.clear()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(STALE_S):
+                    await self._arrived.wait()
+        return None if self._ending.done() or not self._messages else self._messages.popleft()
+
+    async def end(self) -> None:
+        """Stops waiting for the end."""
+        self._ending.cancel()
+        await asyncio.gather(self._ending, return_exceptions=True)
+
+
+def consumer_config(inbox: str, subjects: str, after: int) -> ConsumerConfig:
+    return ConsumerConfig(
+        deliver_subject=inbox,
+        deliver_policy=DeliverPolicy.BY_START_SEQUENCE if after else DeliverPolicy.ALL,
+        opt_start_seq=after + 1 if after else None,
+        ack_policy=AckPolicy.NONE,
+        filter_subject=subjects,
+        max_deliver=1,
+        flow_control=True,
+        idle_heartbeat=HEARTBEAT_S,
+        inactive_threshold=_CONSUMER_IDLE_S,
+        mem_storage=True,
+        num_replicas=1,
+    )
+
+
+async def answer_control(session: EngineSession, message: Msg, received: int) -> bool:
+    """Answers flow control; False when a heartbeat shows that messages were lost."""
+    headers = message.headers or {}
+    if reply := message.reply or headers.get("Nats-Consumer-Stalled"):
+        with session.operation("flow control"):
+            await session.client.publish(reply, b"")
+    last = headers.get("Nats-Last-Consumer")
+    return last is None or last == str(received)
+
+
+async def end_consumer(session: EngineSession, stream: str, consumer: str, subscription: object) -> None:
+    """Ends the subscription and deletes the consumer. After a failure the engine deletes it later."""
+    if session.lost.is_set():
+        return
+
+    async def forget() -> None:
+        try:
+            with session.operation("ending a watch"):
+                await subscription.unsubscribe()  # type: ignore[attr-defined]
+                if consumer:
+                    await session.streams.delete_consumer(stream, consumer)
+        except FabricError:
+            pass
+
+    # Shielded, because a cancellation often ends the watch. The timeout still limits it.
+    try:
+        async with asyncio.timeout(OPERATION_TIMEOUT_S):
+            await asyncio.shield(start(forget(), name="fabric.forget"))
+    except TimeoutError:
+        log.debug("A watch of %s could not be ended in time", stream)
+
+
+async def present_entries(
+    changes: AsyncGenerator[Change, None], name: str, least: int = 0
+) -> list[BucketEntry]:
+    """All entries with which `changes` begin, by key, including later changes up to the revision `least`.
+
+    `EngineAway` when the changes end earlier, or take too long.
+    """
+    found: dict[str, BucketEntry] = {}
+    is_whole, revision = False, 0
+    with suppress(TimeoutError):
+        async with asyncio.timeout(None) as patience, aclosing(changes):
+            async for change in changes:
+                if isinstance(change, CaughtUp):
+                    is_whole = True
+                    patience.reschedule(asyncio.get_running_loop().time() + OPERATION_TIMEOUT_S)
+                elif isinstance(change, BucketEntry):
+                    revision, found[change.key] = change.revision, change
+                else:
+                    revision = change.revision
+                    found.pop(change.key, None)
+                if is_whole and revision >= least:
+                    return sorted(found.values(), key=lambda entry: entry.key)
+    raise EngineAway(f"reading {name}: the cluster engine went away")
+
+
+async def without_ghosts(
+    changes: AsyncIterator[Change], delivered: set[str], present: set[str] | None = None
+) -> AsyncIterator[Change]:
+    """`changes`, with a `Removed` before `CaughtUp` for each key of `delivered` that does not exist any more.
+
+    If `changes` begin with a part of the entries, `present` has the keys of all entries.
+    """
+    present = set() if present is None else present
+    is_caught_up = False
+    async for change in changes:
+        if isinstance(change, BucketEntry):
+            (delivered if is_caught_up else present).add(change.key)
+            yield change
+        elif isinstance(change, Removed):
+            known = change.key in delivered or change.key in present
+            present.discard(change.key)
+            delivered.discard(change.key)
+            if known:
+                yield change
+        else:
+            for key in sorted(delivered - present):
+                yield Removed(key=key, revision=0)
+            delivered.clear()
+            delivered.update(present)
+            is_caught_up = True
+            yield change

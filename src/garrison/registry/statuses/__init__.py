@@ -1,0 +1,1 @@
+"""The status of each agent, and its exchange between nodes."""

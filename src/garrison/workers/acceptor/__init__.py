@@ -1,0 +1,1 @@
+"""The acceptor processes, and the hub's side of them."""

@@ -1,0 +1,216 @@
+"""The process of an acceptor. The hub starts it as `python -m garrison.workers.acceptor.serve CONTROL EVENTS`.
+
+It runs an `AgentServer` that gets its agents, bundles and claims from the hub.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import sys
+from functools import partial
+from pathlib import Path
+
+import uvloop
+
+from garrison.channel.ports import AgentServerDependencies
+from garrison.channel.server import AgentServer
+from garrison.config.home import Home
+from garrison.ground.clock import SystemClock
+from garrison.ground.entropy import SystemEntropy
+from garrison.ground.errors import ConfigError, PeerError
+from garrison.ground.garbage import ConnectionWaves, freeze
+from garrison.ground.tasks import Stop, TaskSet, pause
+from garrison.pipeline.event_counts_store import FIRST_ACCEPTOR, EventCounts
+from garrison.workers import messages
+from garrison.workers.acceptor.hub_client import HubPorts
+from garrison.workers.control_link import ControlLink
+from garrison.workers.event_link import EventSender
+from garrison.workers.messages import (
+    AcceptorFigures,
+    BeginAcceptor,
+    ChildFailed,
+    ChildReady,
+    LastCounters,
+    Message,
+    Question,
+    ReadLastCounters,
+    Release,
+    RequestFromAgent,
+    SendControl,
+    Value,
+)
+from garrison.workers.process import begin_logs, begin_process, connect, hub_is_gone
+
+FIGURES_EVERY_S = 0.5
+"""Half of it sends twice as many messages; twice shows older figures in the status."""
+
+FLUSH_WITHIN_S = 8.0
+"""Time to send the remaining events to the hub at the end. Half of it may lose some on a slow disk; twice delays a
+restart."""
+
+log = logging.getLogger(__name__)
+
+
+class AcceptorProcess:
+    """One acceptor."""
+
+    def __init__(self) -> None:
+        self._clock = SystemClock()
+        self._stop = Stop()
+        self._begin: asyncio.Future[BeginAcceptor] = asyncio.get_running_loop().create_future()
+        self._was_open = False
+        self.link = ControlLink(messages.ToAcceptor, self._receive, self._answer, self._lost)
+        self.outlet = EventSender()
+        self._ports = HubPorts(self.link, self.outlet)
+        self._server: AgentServer | None = None
+
+    async def run(self) -> None:
+        """Runs from the hub's first message to its last one."""
+        begin = await self._begin
+        home = Home(Path(begin.home))
+        begin_logs(home)
+        deps = AgentServerDependencies(
+            keys=self._ports,
+            bundles=self._ports,
+            statuses=self._ports,
+            cluster=self._ports,
+            events=self._ports,
+            clock=self._clock,
+            entropy=SystemEntropy(),
+            counter_file=home.sender_counter,
+            claims=self._ports,
+            count=partial(EventCounts(home.root).note, FIRST_ACCEPTOR + begin.number),
+        )
+        server = AgentServer(begin.remote, begin.options, deps, reuse_port=True)
+        self._server = self._ports.server = server
+        for reason in begin.handed_over:
+            server.hand_over(reason)
+        for reason in begin.shut:
+            server.turn_newcomers_away(reason)
+        task_set = TaskSet("acceptor")
+        task_set.start(self._send_figures(server), name="figures")
+        task_set.start(self._send_once_open(server), name="opened")
+        freeze()
+        try:
+            await server.run(self._stop)
+        except ConfigError as error:
+            self.link.send(ChildFailed(error.faults[0].found))
+        finally:
+            await task_set.end()
+            await self._flush()
+
+    async def _flush(self) -> None:
+        """Sends the remaining reports and events to the hub."""
+        self._ports.send_reports()
+        self.outlet.close()
+        self.link.close()
+        try:
+            async with asyncio.timeout(FLUSH_WITHIN_S):
+                await self.outlet.closed.wait()
+                await self.link.closed.wait()
+        except TimeoutError:
+            log.error(
+                "This acceptor ended before it could send all its events to the node. The rest is lost."
+            )
+
+    async def _send_figures(self, server: AgentServer) -> None:
+        waves, turn = ConnectionWaves(), 0
+        while await pause(self._clock, FIGURES_EVERY_S, self._stop):
+            self._send_state(server)
+            turn += 1
+            if turn % 2 == 0 and waves.is_over(server.connected()):
+                freeze()
+
+    async def _send_once_open(self, server: AgentServer) -> None:
+        await server.listening.wait()
+        self._send_state(server)
+
+    def _send_state(self, server: AgentServer) -> None:
+        is_open = server.listening.is_set()
+        if is_open != self._was_open:
+            self._was_open = is_open
+            self.link.send(ChildReady(is_open))
+        self.link.send(
+            AcceptorFigures(
+                most_agents=server.most_agents(),
+                waiting=server.waiting(),
+                delayed=server.delayed(),
+                departing=server.departing(),
+                offered=self.outlet.offered,
+                dropped=server.dropped_events(),
+            )
+        )
+
+    # -- messages of the hub
+
+    def _receive(self, message: Message) -> None:
+        if isinstance(message, BeginAcceptor):
+            if not self._begin.done():
+                self._begin.set_result(message)
+            return
+        if isinstance(message, messages.EndChild):
+            self._stop.set()
+            return
+        if self._server is None:
+            raise PeerError("an order before the beginning")
+        self._do(self._server, message)
+
+    def _do(self, server: AgentServer, message: Message) -> None:
+        match message:
+            case messages.HandOver(reason=reason):
+                server.hand_over(reason)
+            case messages.TurnNewcomersAway(reason=reason):
+                server.turn_newcomers_away(reason)
+            case messages.TakeAgents(reason=reason):
+                server.take_agents(reason)
+            case messages.MoveAgents(identity=identity, refused_for_s=refused_for_s):
+                server.move(identity, refused_for_s)
+            case messages.AgentChanged(agent=agent):
+                self._ports.held.change(agent)
+                server.agent_changed(agent)
+            case messages.RepeatKeepalive(identity=identity):
+                self._ports.request_keepalive(identity)
+            case messages.ServedElsewhere(identity=identity, node=node):
+                server.served_elsewhere(identity, node)
+            case messages.BundleChanged(groups=groups, md5=md5):
+                self._ports.held.note_sum(groups, md5)
+            case _:
+                raise PeerError("an order that acceptors do not know")
+
+    async def _answer(self, question: Question) -> Value:
+        server = self._server
+        if server is None:
+            raise PeerError("a question before the beginning")
+        match question:
+            case Release(identity=identity):
+                return await server.let_go(identity)
+            case SendControl(identity=identity, message=message):
+                return await server.order(identity, message)
+            case RequestFromAgent(identity=identity, target=target, payload=payload):
+                return await server.send_request(identity, target, payload)
+            case ReadLastCounters(identity=identity):
+                return LastCounters(server.last_pair(identity))
+        raise PeerError("a question that acceptors do not know")
+
+    def _lost(self, why: str) -> None:
+        """Ends the process, because the hub is gone."""
+        if not self._stop.is_set():
+            hub_is_gone()
+        self._stop.set()
+        if not self._begin.done():
+            self._begin.cancel()
+
+
+async def _serve(control_fd: int, events_fd: int) -> None:
+    acceptor = AcceptorProcess()
+    await connect(control_fd, events_fd, acceptor.link, acceptor.outlet)
+    try:
+        await acceptor.run()
+    except asyncio.CancelledError:
+        log.debug("The hub ended before its first message.")
+
+
+if __name__ == "__main__":
+    begin_process()
+    uvloop.run(_serve(int(sys.argv[1]), int(sys.argv[2])))

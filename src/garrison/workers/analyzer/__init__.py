@@ -1,0 +1,1 @@
+"""The analyzer process, and the hub's side of it."""

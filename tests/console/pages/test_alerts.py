@@ -1,0 +1,247 @@
+"""The page of alerts: its API calls, and the display of the answers."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import AsyncIterator, Awaitable, Callable
+from html import unescape
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from garrison.console.alerts.bars import bars_of
+from garrison.console.alerts.rows import MODEL, row_of, without_rule
+from garrison.console.ports import ApiAnswer
+from tests.support.api.played import PlayedApi, answer_of, listed, played
+from tests.support.console.pages import Lab, console
+
+ALERT: dict[str, Any] = {
+    "node": "node02",
+    "timestamp": "2026-12-17T08:15:30.123+0000",
+    "rule": {
+        "level": 10,
+        "description": "sshd: many <b>failed</b> logins",
+        "id": "5712",
+        "mitre": {"id": ["T1110"], "tactic": ["Credential Access"], "technique": ["Brute Force"]},
+        "groups": ["syslog", "sshd"],
+    },
+    "agent": {"id": "004", "name": "web-7", "ip": "192.0.2.7"},
+    "id": "1797495330.12",
+    "full_log": "Dec 17 08:15:30 web-7 sshd[7]: Failed password for root",
+    "decoder": {"name": "sshd"},
+    "data": {"srcip": "203.0.113.9", "win": {"system": {"eventID": "4625"}}, "odd": "a;b"},
+    "location": "/var/log/auth.log",
+}
+COUNTED = {
+    "from": 1797495000.0,
+    "step_s": 60.0,
+    "searched_from": 1797495000.0,
+    "low": [0, 2, 0],
+    "medium": [1, 0, 0],
+    "high": [0, 1, 0],
+    "rules": [{"id": "5712", "level": 10, "description": "sshd: guesses", "count": 3}],
+    "agents": [{"id": "004", "name": "web-7", "count": 4}],
+}
+FINE = {"node02": {"matched": 1, "fault": ""}}
+
+
+def on_page(folder: Path, work: Callable[[Lab, PlayedApi], Awaitable[None]]) -> None:
+    async def run() -> None:
+        async with console(folder) as lab:
+            api = played(lab)
+            api.answers["GET /x/v1/alerts"] = listed(ALERT, nodes=FINE)
+            api.answers["GET /x/v1/alerts/histogram"] = COUNTED
+            await work(lab, api)
+
+    asyncio.run(run())
+
+
+def links(page: str) -> list[str]:
+    return [unescape(each) for each in re.findall(r'href="([^"]*)"', page)]
+
+
+def test_filters_are_asked_of_the_api_and_kept_in_the_form(tmp_path: Path) -> None:
+    async def work(lab: Lab, api: PlayedApi) -> None:
+        page = await lab.get(
+            "/alerts?since=1h&level=7&rule=5712&agent=web-7&text=%3Cb%3E&offset=50&unknown=1"
+        )
+        (asked,) = api.asked("GET /x/v1/alerts")
+        wanted = {"since": "1h", "level": "7", "rule": "5712", "agent": "web-7", "text": "<b>"}
+        assert asked == {**wanted, "limit": "50", "offset": "50"}
+        (counted,) = api.asked("GET /x/v1/alerts/histogram")
+        assert counted == {**wanted, "buckets": "60"}
+        assert '<option value="1h" selected>' in page
+        assert 'name="text" type="search" value="&lt;b&gt;"' in page
+
+    on_page(tmp_path, work)
+
+
+def test_a_row_tells_all_of_an_alert_and_leads_on(tmp_path: Path) -> None:
+    async def work(lab: Lab, api: PlayedApi) -> None:
+        page = await lab.get("/alerts?level=7")
+        assert "sshd: many &lt;b&gt;failed&lt;/b&gt; logins" in page and "<b>failed" not in page
+        for text in ("2026-12-17 08:15:30", "T1110 Brute Force", "/var/log/auth.log", "win.system.eventID"):
+            assert text in page
+        there = links(page)
+        assert "/rules/5712" in there and "/agents/004" in there and "/nodes/node02" in there
+        assert "/alerts?level=7&rule=5712" in there
+        assert "/alerts?level=7&q=rule.id%21%3D5712" in there
+        assert "/alerts?level=7&q=data.srcip%3D203.0.113.9" in there
+        assert not [each for each in there if "data.odd" in each]  # a value that a query cannot hold
+
+    on_page(tmp_path, work)
+
+
+def test_bars_and_counts_narrow_the_search(tmp_path: Path) -> None:
+    async def work(lab: Lab, api: PlayedApi) -> None:
+        there = links(await lab.get("/alerts?text=x&offset=100"))
+        assert "/alerts?text=x&since=2026-12-17T08%3A11%3A00Z&until=2026-12-17T08%3A12%3A00Z" in there
+        assert "/alerts?text=x&agent=004" in there
+
+    on_page(tmp_path, work)
+
+
+def test_times_of_the_form_are_the_readers_and_go_into_the_address_as_moments(tmp_path: Path) -> None:
+    async def work(lab: Lab, api: PlayedApi) -> None:
+        lab.cookies["zone"] = "Asia/Shanghai"
+        response = await lab.ask("GET", "/alerts?since=24h&from=2026-12-17T08:00&to=&level=7")
+        assert response.status == 303
+        assert dict(response.headers)["Location"] == "/alerts?level=7&since=2026-12-17T00%3A00%3A00Z"
+        response = await lab.ask("GET", "/alerts?from=0001-01-01T00:00&to=nonsense")
+        assert dict(response.headers)["Location"] == "/alerts?"
+        page = await lab.get("/alerts?since=2026-12-17T00%3A00%3A00Z&until=2026-12-17T01%3A00%3A00Z")
+        assert "since 2026-12-17 08:00:00" in page and "2026-12-17 09:00:00" in page
+
+    on_page(tmp_path, work)
+
+
+def test_what_is_not_known_is_said(tmp_path: Path) -> None:
+    async def work(lab: Lab, api: PlayedApi) -> None:
+        api.answers["GET /x/v1/alerts"] = listed(
+            nodes={"node01": {"matched": 0, "fault": "the node did not answer"}, **FINE}
+        )
+        page = await lab.get("/alerts")
+        assert "Some alerts of node01 are missing:" in page and "the node did not answer" in page
+        assert "No alert matches." in page
+        problem = {"title": "Bad Request", "detail": "rule: 'x' is no number"}
+        api.answers["GET /x/v1/alerts"] = answer_of(problem, 400)
+        page = await lab.get("/alerts?rule=x")
+        assert "Not available now: rule: &#39;x&#39; is no number" in page
+        assert 'value="x"' in page  # the form is still there to be mended
+
+    on_page(tmp_path, work)
+
+
+def test_bytes_that_are_no_text_show_as_replacement_marks(tmp_path: Path) -> None:
+    async def work(lab: Lab, api: PlayedApi) -> None:
+        content = (
+            b'{"data": {"affected_items": [{"full_log": "a\\udcd6\\udcd0z"}], "total_affected_items": 1}}'
+        )
+        api.answers["GET /x/v1/alerts"] = answer_of(content)
+        page = await lab.get("/alerts")
+        assert "a\ufffd\ufffdz" in page and "/alerts?read=gb18030#log-1" in links(page)
+        page = await lab.get("/alerts?read=gb18030&level=3")
+        assert "a中z" in page and "\ufffd" not in page and "/alerts?level=3" in links(page)
+        assert all("read" not in asked for asked in api.asked("GET /x/v1/alerts"))
+        assert "a\ufffd\ufffdz" in await lab.get("/alerts?read=utf-16")
+        api.answers["GET /x/v1/alerts"] = answer_of({"detail": "no such <field>"}, 400)
+        assert "Not available now: no such &lt;field&gt;" in await lab.get("/alerts?read=gb18030")
+
+    on_page(tmp_path, work)
+
+
+def test_the_stream_is_handed_on_with_the_readers_token(tmp_path: Path) -> None:
+    async def events() -> AsyncIterator[bytes]:
+        yield b"event: alert\ndata: {}\n\n"
+
+    async def work(lab: Lab, api: PlayedApi) -> None:
+        api.answers["GET /x/v1/alerts/stream"] = ApiAnswer(
+            status=200, content=b"", content_type="text/event-stream", stream=events()
+        )
+        response = await lab.ask("GET", "/alerts/stream?level=7&since=24h")
+        assert api.asked("GET /x/v1/alerts/stream") == [{"level": "7"}]
+        assert api.calls[-1].headers["authorization"].startswith("Bearer ey")
+        assert response.body.content_type == "text/event-stream"
+        assert dict(response.headers)["X-Accel-Buffering"] == "no"
+        assert not isinstance(response.body.content, bytes)
+        assert [part async for part in response.body.content] == [
+            b"retry: 500\n\n",
+            b"event: alert\ndata: {}\n\n",
+        ]
+
+    on_page(tmp_path, work)
+
+
+def test_live_pages_hold_a_model_of_a_row(tmp_path: Path) -> None:
+    async def work(lab: Lab, api: PlayedApi) -> None:
+        page = await lab.get("/alerts?live=yes&level=7&since=7d")
+        assert api.asked("GET /x/v1/alerts")[0]["since"] == "15m"
+        assert 'data-stream="/alerts/stream?level=7"' in page
+        assert "/rules/%7Brule%7D" in links(page)
+        assert "/alerts?level=7&since=%7Bsince%7D&until=%7Buntil%7D" in links(page)
+        chart = await lab.get("/alerts/chart?live=yes&level=7")
+        assert 'id="chart"' in chart and "<html" not in chart
+
+    on_page(tmp_path, work)
+
+
+@pytest.mark.parametrize(
+    ("condition", "expected"),
+    [
+        ("", "rule.id!=7"),
+        ("data.srcip=1", "data.srcip=1;rule.id!=7"),
+        ("a=1,b=2", "(a=1,b=2);rule.id!=7"),
+    ],
+)
+def test_hiding_a_rule_keeps_the_other_conditions(condition: str, expected: str) -> None:
+    assert without_rule(condition, "7") == expected
+
+
+@pytest.mark.parametrize(
+    "alert",
+    [
+        {},
+        {"id": "7.1", "is_cut": True},
+        {"rule": "none", "agent": [], "data": "text", "timestamp": 7},
+        {"rule": {"level": "x", "mitre": {"id": "T1", "technique": 7}, "groups": {"a": 1}}},
+        {"data": {"a": {"b": {"c": {"d": {"e": {"f": 1}}}}}, "": "x", "list": [{"x": 1}, 2]}},
+    ],
+)
+def test_an_alert_of_any_shape_is_a_row(alert: dict[str, Any]) -> None:
+    assert row_of(alert).json.startswith("{")
+
+
+def test_long_texts_are_cut() -> None:
+    row = row_of({"full_log": "x" * 70_000, "data": {str(number): "y" * 999 for number in range(99)}})
+    assert len(row.log) < 17_000 and len(row.json) < 17_000
+    assert len(row.facts) == 40 and len(row.facts[0].value) == 300
+
+
+def test_bars_stand_on_each_other() -> None:
+    found = bars_of(COUNTED)
+    assert found.top == 5 and found.total == 4
+    assert [piece.band for piece in found.bars[1].pieces] == ["low", "high"]
+    low, high = found.bars[1].pieces
+    assert (low.y, low.height, high.y, high.height) == (60, 40, 40, 20)
+    assert found.bars[2].pieces == () and found.bars[2].count == 0
+
+
+def test_time_that_was_not_searched_is_a_gap(tmp_path: Path) -> None:
+    assert bars_of(COUNTED).unsearched == 0
+    late = {**COUNTED, "searched_from": COUNTED["from"] + 90.0}
+    assert bars_of(late).unsearched == 500, "half of three minutes"
+
+    async def work(lab: Lab, api: PlayedApi) -> None:
+        assert "unsearched" not in await lab.get("/alerts")
+        api.answers["GET /x/v1/alerts/histogram"] = late
+        page = await lab.get("/alerts")
+        assert '<rect class="unsearched" x="0" y="0" width="500.0"' in page
+        assert "Alerts before 2026-12-17 08:11:30 are not fully counted" in page
+
+    on_page(tmp_path, work)
+
+
+def test_the_model_of_a_row_names_what_links_need() -> None:
+    assert (MODEL.rule, MODEL.agent, MODEL.node) == ("{rule}", "{agent}", "{node}")

@@ -1,0 +1,200 @@
+"""The enrollment page."""
+
+from __future__ import annotations
+
+import json
+import re
+from html import unescape
+from pathlib import Path
+from typing import Any
+
+from tests.support.api.played import PlayedApi, listed
+from tests.support.api.played import played as api_of
+from tests.support.console.pages import Lab, console
+from tests.support.played import played
+
+STEPS = {
+    "steps": [
+        {"what": "install", "shell": "sh", "text": "install 'a&b'"},
+        {"what": "start", "shell": "powershell", "text": "Start-Service x"},
+    ],
+    "test": {"what": "test", "shell": "sh", "text": "knock on it"},
+    "addresses": ["192.0.2.1"],
+    "left_out": [],
+    "hidden": ["password"],
+}
+
+
+@played
+async def test_commands_are_made_of_the_form(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+        api = api_of(lab)
+        assert "Enter the address" in await lab.get("/enroll")
+        api.answers["POST /x/v1/enrollment/commands"] = STEPS
+        page = await lab.get("/enroll?os=windows&address=siem.example.org&host=web01")
+        assert "install &#39;a&amp;b&#39;" in page and 'data-copy="step-2"' in page and "PowerShell" in page
+        assert orders(api)[0] == {
+            "os": "windows",
+            "way": "package",
+            "address": "siem.example.org",
+            "group": "default",
+            "name": "web01",
+        }
+        assert "Insert the password" in page and "knock on it" in page
+
+
+@played
+async def test_a_system_is_chosen_by_a_button_that_makes_its_commands(tmp_path: Path) -> None:
+    """Without a script too: no commands of one system stand below the name of another."""
+    async with console(tmp_path) as lab:
+        api = api_of(lab)
+        api.answers["POST /x/v1/enrollment/commands"] = STEPS
+        page = await lab.get("/enroll?address=siem.example.org")
+        assert "Commands for Debian, Ubuntu" in page and 'type="radio"' not in page
+        form = page[page.index('<form class="ask" action="/enroll">') :].partition("</form>")[0]
+        buttons = re.findall(r'<button[^>]* name="os" value="(\w+)"', form)
+        assert buttons == ["deb", "deb", "rpm", "windows", "macos", "container", "deb"], (
+            "Enter changes no system"
+        )
+        assert "Garrison agent" in unescape(form)
+        page = await lab.get("/enroll?os=windows&way=garrison&address=siem.example.org")
+        assert "Commands for Windows" in page and "Garrison agent" not in unescape(page)
+        assert [order["way"] for order in orders(api)] == ["package", "package"]
+
+
+@played
+async def test_an_address_that_was_given_is_tried_from_here(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+        api = api_of(lab)
+        api.answers["POST /x/v1/enrollment/commands"] = STEPS
+        lab.node.cluster.answers["reach"] = lambda given: {
+            "addresses": ["192.0.2.9"] if given["address"] == "siem.example.org" else [],
+            "ports": {"1515": "open", "1514": "silent"},
+        }
+        page = await lab.get("/enroll?os=container&way=garrison&address=siem.example.org")
+        assert "● 1515 reached" in page and "✖ 1514 no answer" in page and "Docker" in page
+        assert orders(api)[0]["way"] == "package"  # there is no image of our own agent
+        assert "This node cannot resolve the name." in await lab.get("/enroll?address=nowhere.example.org")
+        lab.node.cluster.asked.clear()
+        await lab.get("/enroll")
+        assert "reach" not in [question for _, question, _ in lab.node.cluster.asked]
+
+
+@played
+async def test_the_other_nodes_are_offered_as_fallbacks(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+        api = api_of(lab)
+        api.answers["POST /x/v1/enrollment/commands"] = {**STEPS, "left_out": ["node<3>"]}
+        api.answers["GET /x/v1/topology"] = topology("192.0.2.1", "192.0.2.2")
+        page = await lab.get("/enroll")
+        assert (
+            'name="fallbacks" value="yes" checked' in page
+            and "another port for agents: node&lt;3&gt;" in page
+        )
+        page = await lab.get("/enroll?address=siem.example.org&fallbacks=yes")
+        assert 'name="fallbacks" value="yes" checked' in page
+        page = await lab.get("/enroll?address=siem.example.org")
+        assert 'name="fallbacks" value="yes">' in page
+        await answer_to(lab, "/enroll/password", address="siem.example.org", fallbacks="yes")
+        assert [each.get("fallbacks") for each in orders(api)] == [True, True, None, True]
+        api.answers["GET /x/v1/topology"] = topology("192.0.2.1")
+        assert 'name="fallbacks" value="yes"' not in await lab.get("/enroll?fallbacks=yes")
+        assert "fallbacks" not in orders(api)[-1]
+
+
+@played
+async def test_agents_enroll_with_this_cluster_only_where_that_works(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+        api = api_of(lab)
+        api.answers["POST /x/v1/enrollment/commands"] = STEPS
+        none = {"certificates": "", "reason": "", "node": "", "address": ""}
+        api.answers["GET /x/v1/enrollment/trust"] = {**none, "certificates": "PEM"}
+        asked = "/enroll?address=siem.example.org&verify_manager=yes"
+        page = await lab.get(asked)
+        assert 'name="verify_manager" value="yes" checked' in page and "no-trust" not in page
+        await lab.get("/enroll?address=siem.example.org")
+        api.answers["GET /x/v1/enrollment/trust"] = {
+            "certificates": "",
+            "reason": "unnamed",
+            "node": "node<2>",
+            "address": "siem.example.org",
+        }
+        page = await lab.get(asked)
+        assert 'value="yes" disabled aria-describedby="no-trust"' in page
+        assert "The certificate of node&lt;2&gt; does not contain siem.example.org." in page
+        api.answers["GET /x/v1/enrollment/trust"] = {**none, "reason": "silent", "node": "node03"}
+        assert "The certificate of node03 is unknown." in await lab.get(asked)
+        assert [each.get("verify_manager") for each in orders(api)] == [True, None, None, None]
+
+
+def topology(*addresses: str) -> dict[str, Any]:
+    """Return the values that the page reads."""
+    return {"view": {"nodes": [{"address": each} for each in addresses]}}
+
+
+def orders(api: PlayedApi) -> list[dict[str, Any]]:
+    """Return the requested commands."""
+    return [json.loads(each.content) for each in api.calls if each.path == "/x/v1/enrollment/commands"]
+
+
+async def answer_to(lab: Lab, path: str, **form: str) -> str:
+    session = next(iter(lab.console.sessions._all.values()))
+    response = await lab.ask("POST", path, {"proof": session.proof, **form})
+    assert response.status == 200 and isinstance(response.body.content, bytes)
+    return response.body.content.decode()
+
+
+@played
+async def test_the_password_is_shown_to_who_asks_by_a_form(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+        api = api_of(lab)
+        api.answers["POST /x/v1/enrollment/commands"] = {**STEPS, "hidden": []}
+        page = await answer_to(
+            lab, "/enroll/password", os="rpm", way="garrison", address="192.0.2.1", host="a"
+        )
+        assert "Insert the password" not in page
+        assert orders(api) == [
+            {
+                "os": "rpm",
+                "way": "garrison",
+                "address": "192.0.2.1",
+                "group": "default",
+                "name": "a",
+                "reveal": True,
+            }
+        ]
+
+
+@played
+async def test_a_key_is_shown_once(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+        api = api_of(lab)
+        api.answers["POST /x/v1/enrollment/commands"] = STEPS
+        lab.node.cluster.answers["add_agent"] = {"id": "013", "key": "k" * 64}
+        page = await answer_to(lab, "/enroll/key", name="web01", os="deb", address="192.0.2.1")
+        assert "The key of web01 (013)" in page and "MDEz" in page and 'id="key-step-1"' in page
+        assert orders(api)[0] == {
+            "os": "deb",
+            "address": "192.0.2.1",
+            "way": "key",
+            "agent_id": "013",
+            "reveal": True,
+        }
+        assert "MDEz" not in await lab.get("/enroll")
+
+
+@played
+async def test_who_came_in_is_a_region_of_its_own(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+        api = api_of(lab)
+        one = {
+            "id": "012",
+            "name": "mail",
+            "ip": "192.0.2.33",
+            "added_at": 1.7e9,
+            "node": "",
+            "state": "pending",
+        }
+        api.answers["GET /x/v1/enrollment/recent"] = listed(one)
+        page = await lab.get("/enroll?only=recent")
+        assert "012 mail" in page and "pending" in page and "<html" not in page and len(api.calls) == 1

@@ -1,0 +1,179 @@
+"""The page of the log test: one session for all lines, the three phases, and the reasons of rules that did not match."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Awaitable, Callable
+from html import unescape
+from pathlib import Path
+from typing import Any
+
+import orjson
+import pytest
+
+from garrison.console.ports import ApiCall
+from garrison.console.texts.logtest_results import trial_of
+from tests.support.api.played import PlayedApi, answer_of, played
+from tests.support.console.pages import Lab, console
+
+LOG = "Dec 10 06:55:48 gate sshd[7]: Failed password for invalid user <b>eve</b>"
+
+
+def step(
+    rule: int, depth: int, option: str | None = None, why: str | None = None, seen: int = 0
+) -> dict[str, Any]:
+    count = {"seen": seen, "needed": 8, "timeframe_s": 120} if seen else None
+    reason = {"code": "count" if seen else "log", "wants": why, "has": None, "negated": False}
+    return {"id": rule, "level": 5, "depth": depth, "option": option, "reason": reason, "count": count}
+
+
+ANSWER: dict[str, Any] = {
+    "token": "9f31c0aa",
+    "alert": True,
+    "messages": ["INFO: (7202): Session initialized", "WARNING: rule 7 is odd"],
+    "output": {
+        "predecoder": {"program_name": "sshd", "hostname": "gate"},
+        "decoder": {"name": "ssh-failed", "parent": "sshd"},
+        "data": {"srcuser": "<b>eve</b>", "win": {"id": "4"}},
+        "rule": {"id": "5710", "level": 5, "description": "sshd: no such user", "groups": ["sshd"]},
+    },
+    "explain": {
+        "answer": 5710,
+        "way": [step(1, 0), step(5700, 1), step(5710, 2)],
+        "decoders": [{"name": "sshd", "option": "program_name", "pattern": "^sshd", "fits": True}],
+        "decoders_tried": 9,
+        "refused": [
+            step(5712, 3, "frequency", "seen 3 of 8", seen=3),
+            step(5714, 3, "frequency", "seen 7 of 8", seen=7),
+            step(5709, 2, "match", "<i>x"),
+        ],
+        "refused_count": 30,
+        "of_other_decoders": 26,
+    },
+}
+
+
+def on_page(folder: Path, work: Callable[[Lab, PlayedApi], Awaitable[None]]) -> None:
+    async def run() -> None:
+        async with console(folder) as lab:
+            await work(lab, played(lab))
+
+    asyncio.run(run())
+
+
+async def tried(lab: Lab, **form: str) -> str:
+    proof = next(iter(lab.console.sessions._all.values())).proof
+    response = await lab.ask("POST", "/logtest", {"proof": proof, **form})
+    assert response.status == 200 and isinstance(response.body.content, bytes)
+    return response.body.content.decode()
+
+
+def test_all_lines_share_a_session_that_the_next_run_goes_on_with(tmp_path: Path) -> None:
+    async def work(lab: Lab, api: PlayedApi) -> None:
+        bodies: list[dict[str, Any]] = []
+
+        def answer(call: ApiCall) -> dict[str, Any]:
+            bodies.append(orjson.loads(call.content))
+            return ANSWER
+
+        api.answers["POST /x/v1/logtest"] = answer
+        page = await tried(lab, logs=f"{LOG}\r\n\r\n{LOG}\r\n", location="/var/log/auth.log")
+        assert [body.get("token") for body in bodies] == [None, "9f31c0aa"]
+        assert bodies[0] == {
+            "log": LOG,
+            "location": "/var/log/auth.log",
+            "log_format": "syslog",
+            "explain": True,
+        }
+        assert 'name="token" value="9f31c0aa"' in page
+        await tried(lab, logs=LOG, token="9f31c0aa")
+        await tried(lab, logs=LOG, token="9f31c0aa", fresh="yes")
+        assert [body.get("token") for body in bodies[2:]] == ["9f31c0aa", None]
+
+    on_page(tmp_path, work)
+
+
+def test_phases_and_reasons_are_told(tmp_path: Path) -> None:
+    async def work(lab: Lab, api: PlayedApi) -> None:
+        api.answers["POST /x/v1/logtest"] = ANSWER
+        page = await tried(lab, logs=LOG)
+        for text in (
+            "&lt;b&gt;eve&lt;/b&gt;",
+            "win.id",
+            "raises an alert",
+            "seen 3 of 8 events within 2 minutes",
+            '&lt;match&gt;</code> needs <code lang="en" translate="no">&lt;i&gt;x</code> in the log.',
+            "30 rules did not match. 26 of them are for other decoders.",
+            "9 decoder patterns were tested.",
+            "1 warning",
+        ):
+            assert text in page, text
+        assert "<b>eve" not in page
+
+    on_page(tmp_path, work)
+
+
+def test_a_fault_stands_with_its_log_and_ends_the_run(tmp_path: Path) -> None:
+    async def work(lab: Lab, api: PlayedApi) -> None:
+        api.answers["POST /x/v1/logtest"] = answer_of({"detail": "rules: line 3: no level"}, 400)
+        page = await tried(lab, logs=f"{LOG}\n{LOG}")
+        assert page.count("rules: line 3: no level") == 1 and "&lt;b&gt;eve" in page
+        assert len(api.asked("POST /x/v1/logtest")) == 1
+
+    on_page(tmp_path, work)
+
+
+def test_a_page_full_of_logs_ends_somewhere(tmp_path: Path) -> None:
+    async def work(lab: Lab, api: PlayedApi) -> None:
+        api.answers["POST /x/v1/logtest"] = {"token": "9f31c0aa", "output": {}}
+        page = await tried(lab, logs="x\n" * 103)
+        assert "Only the first 100 lines were tested. 3 lines are left." in page
+        assert len(api.asked("POST /x/v1/logtest")) == 100
+
+    on_page(tmp_path, work)
+
+
+def test_rules_that_count_stand_apart_the_nearest_first() -> None:
+    trial = trial_of(LOG, ANSWER)
+    assert [each["id"] for each in trial.counting] == [5714, 5712]
+    assert [each["id"] for each in trial.refused] == [5709]
+
+
+@pytest.mark.parametrize(
+    "output", [{}, {"decoder": {}}, {"rule": {"id": "7", "level": 0}, "predecoder": None}]
+)
+def test_answers_without_rule_or_decoder(output: dict[str, Any]) -> None:
+    trial = trial_of("x", {"output": output})
+    assert (trial.decoder, trial.refused, trial.is_alert) == ("", [], False)
+
+
+@pytest.mark.parametrize(
+    ("code", "negated", "has", "text"),
+    [
+        ("first_seen", False, None, "<if_fts>: these fields were seen together before"),
+        ("unchanged", False, None, "<if_fts>: the log is the same as before"),
+        ("list", False, None, "<if_fts>: no entry matches."),
+        ("log", True, None, "<if_fts> needs a log without a&b."),
+        ("absent", False, None, "<if_fts> needs a&b; the event has no such field."),
+        ("value", False, "c", "<if_fts> needs a&b; the event has c."),
+        ("value", True, "c", "<if_fts> excludes a&b; the event has c."),
+    ],
+)
+def test_reasons_are_told_in_the_reader_s_language(
+    tmp_path: Path, code: str, negated: bool, has: str | None, text: str
+) -> None:
+    async def work(lab: Lab, api: PlayedApi) -> None:
+        reason = {"code": code, "wants": "a&b", "has": has, "negated": negated}
+        refused = [{**step(7, 1, "if_fts"), "reason": reason}]
+        api.answers["POST /x/v1/logtest"] = {**ANSWER, "explain": {"refused": refused, "refused_count": 1}}
+        assert text in plain(await tried(lab, logs=LOG))
+        lab.language = "zh-CN"
+        page = plain(await tried(lab, logs=LOG))
+        assert text not in page and "<if_fts>" in page
+
+    on_page(tmp_path, work)
+
+
+def plain(page: str) -> str:
+    return unescape(re.sub(r"<[^>]*>", "", page))

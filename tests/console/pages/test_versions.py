@@ -1,0 +1,67 @@
+"""The page of a file's versions: differences, and a safe restoration."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from garrison.console.visit import digest
+from garrison.ground.errors import Refused
+from garrison.shared.precondition import CHANGED
+from tests.support.console.pages import console
+from tests.support.played import played
+
+CONF = "etc/shared/web/agent.conf"
+PAGE = "/files/versions?file=etc%2Fshared%2Fweb%2Fagent.conf"
+NOW = b"<agent_config>\n<!-- new & better -->\n</agent_config>\n"
+BEFORE = b"<agent_config>\n</agent_config>\n"
+ODD = b"\xff"
+
+
+@played
+async def test_a_version_is_compared_and_restored(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+        lab.node.cluster.held = {CONF: [NOW, BEFORE, ODD]}
+        page = await lab.get(PAGE)
+        assert page.count("api:ann") == 3 and "Choose a version." in page and 'href="/groups/web"' in page
+        page = await lab.get(f"{PAGE}&version={digest(BEFORE)}")
+        assert "<ins>+ &lt;!-- new &amp; better --&gt;</ins>" in page and digest(NOW) in page
+        assert "The file is not text" in await lab.get(f"{PAGE}&version={digest(ODD)}")
+
+        form = {"file": CONF, "version": digest(BEFORE), "now": digest(NOW)}
+        assert await lab.post("/files/versions", **form) == PAGE
+        assert lab.node.cluster.files == {CONF: BEFORE}
+        assert lab.node.cluster.wanted == {CONF: (digest(NOW),)}
+        assert "was restored on all nodes." in await lab.get(PAGE)
+
+
+@played
+async def test_a_file_that_is_gone_comes_back_only_where_none_is(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+        lab.node.cluster.held = {CONF: [BEFORE]}
+        await lab.post("/files/versions", file=CONF, version=digest(BEFORE), now="")
+        assert lab.node.cluster.wanted == {CONF: ("absent",)}
+
+
+@played
+async def test_nothing_is_restored_over_what_somebody_changed_meanwhile(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+        lab.node.cluster.held = {CONF: [NOW, BEFORE]}
+
+        async def changed(*given: object) -> None:
+            raise Refused("it has changed", CHANGED)
+
+        lab.node.cluster.change_file = changed  # type: ignore[method-assign]
+        await lab.post("/files/versions", file=CONF, version=digest(BEFORE), now=digest(b"older"))
+        assert "Nothing was restored. Check the file again." in await lab.get(PAGE)
+        await lab.post("/files/versions", file=CONF, version=digest(b"none"), now="")
+        assert "Not restored: no such version" in await lab.get(PAGE)
+
+
+@played
+async def test_only_files_with_versions_have_such_a_page(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+        await lab.get("/files/versions?file=etc/authd.pass", 400)
+        await lab.get("/files/versions", 400)
+        assert 'href="/rules/files/rules/a.xml?folder=etc%2Frules"' in await lab.get(
+            "/files/versions?file=etc/rules/a.xml"
+        )

@@ -1,0 +1,70 @@
+"""The lease changes hands while it is renewed all the time."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from garrison.fabric.lease_store import Lease
+from garrison.fabric.terms import read_terms
+from garrison.ground.tasks import Stop, start
+from tests.support.clock import FakeClock
+from tests.support.memory_fabric import Hub, MemoryBucket
+from tests.support.wait import until
+
+
+@pytest.mark.parametrize("is_handed", [True, False])
+def test_who_gives_it_away_waits_for_the_renewal_that_is_under_way(
+    monkeypatch: pytest.MonkeyPatch, is_handed: bool
+) -> None:
+    update, is_under_way, may_end = MemoryBucket.update, asyncio.Event(), asyncio.Event()
+    may_end.set()
+
+    async def slow_update(self: MemoryBucket, key: str, value: bytes, revision: int) -> int:
+        done = await update(self, key, value, revision)
+        is_under_way.set()
+        await may_end.wait()
+        for _ in range(10):
+            await asyncio.sleep(0)  # the watch tells of the write before its answer is there
+        return done
+
+    async def scene() -> None:
+        hub, clock, stop = Hub(), FakeClock(), Stop()
+        one = Lease(hub.link("m1"), clock, "one", is_candidate=True)
+        running = [start(one.run(stop), name="one")]
+        await until(one.is_held)
+        two = Lease(hub.link("m2"), clock, "two", is_candidate=True)
+        running.append(start(two.run(stop), name="two"))
+        may_end.clear()
+        is_under_way.clear()
+        await clock.advance(1.1)
+        await is_under_way.wait()
+        giving = start(one.hand_to("m2") if is_handed else one.step_down(), name="give")
+        await asyncio.sleep(0)
+        may_end.set()
+        await giving
+
+        async def is_taken() -> bool:
+            await clock.advance(0.1)
+            return two.is_held()
+
+        began = clock.monotonic()
+        await until(is_taken, what="the other one has it")
+        assert clock.monotonic() - began < 2, "at once, not when the time is over"
+        assert not one.is_held()
+
+        async def formers() -> list[str]:
+            await clock.advance(0.1)
+            return [term.former for term in await read_terms(hub.link("m3"))]
+
+        found: list[str] = []
+        while len(found) < 2:
+            found = await formers()
+        assert found == ["m1", ""], "the journal of terms names the holder before"
+        stop.set()
+        await clock.advance(5)
+        await asyncio.gather(*running)
+
+    monkeypatch.setattr(MemoryBucket, "update", slow_update)
+    asyncio.run(scene())

@@ -1,0 +1,166 @@
+"""A backup restores a cluster on other hosts, and the home of an existing manager is imported. Hostile files change
+nothing."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import json
+import sqlite3
+import tarfile
+from pathlib import Path
+
+import pytest
+
+from garrison.cli.backup import archive_store
+from garrison.cli.backup.archive_store import HISTORY, KEYS, LIST, read_archive, write_archive
+from garrison.cli.main import main
+from garrison.ground.errors import StoreError
+from garrison.registry.model import Agent
+from tests.support.cluster import Cluster, cluster
+from tests.support.peers.stock_agent import StockAgent
+
+RULES = b'<group name="own,"><rule id="100001" level="5"><if_sid>1</if_sid><match>odd</match><description>odd</description></rule></group>\n'
+
+
+def agents(nodes: Cluster) -> dict[str, list[str]]:
+    return {row["id"]: row["groups"] for row in nodes.ask("m1", "group_members")}
+
+
+def test_a_cluster_comes_up_anew_from_its_backup(tmp_path: Path) -> None:
+    file = tmp_path / "all.tar.gz"
+    with cluster(tmp_path / "one") as nodes:
+        for name in ("web", "db", "gone"):
+            nodes.change("m1", "add_agent", {"name": name})
+        nodes.change("m1", "remove_agent", {"id": "003"})
+        nodes.change("m1", "add_group", {"group": "g1"})
+        nodes.change("m1", "assign_group", {"id": "001", "group": "g1"})
+        (nodes["m1"].home / "etc/rules/own.xml").write_bytes(RULES)
+        key = nodes.ask("m1", "agent_line", {"id": "001"})["line"].split()[3]
+        nodes.wait(
+            lambda: nodes.ask("m1", "terms"), what="the first term, written a moment after the election"
+        )
+        done = nodes.garrison("m1", "backup", str(file))
+        assert done.returncode == 0 and "2 agents" in done.stdout, done.stderr
+        assert file.stat().st_mode & 0o777 == 0o600
+        history = json.loads(read_archive(file).parts[HISTORY])
+        assert [each["about"] for each in history["changes"] if each["kind"] == "group added"] == ["g1"]
+        assert history["terms"][0]["node"] == "m1" and history["pushed"] == []
+        again = nodes.garrison("m1", "backup", str(file))
+        assert again.returncode == 1 and "--force" in again.stderr
+    with cluster(tmp_path / "two") as nodes:
+        tried = nodes.garrison("m1", "restore", str(file), "--dry-run")
+        assert tried.returncode == 0 and agents(nodes) == {}, tried.stderr
+        done = nodes.garrison("m1", "restore", str(file))
+        assert done.returncode == 0 and "2 agents imported" in done.stdout, done.stdout + done.stderr
+        nodes.wait(lambda: agents(nodes) == {"001": ["default", "g1"], "002": ["default"]}, what="its agents")
+        assert (nodes["m1"].home / "etc/rules/own.xml").read_bytes() == RULES
+        nodes.wait(lambda: nodes.ask("m1", "status")["rules"] > 300, what="the rules are in use")
+        again = nodes.garrison("m1", "restore", str(file))
+        assert again.returncode == 0 and "0 agents imported, 2 were registered" in again.stdout, (
+            again.stdout + again.stderr
+        )
+
+        tried = nodes.garrison("m1", "restore", str(file), "--dry-run")
+        assert (
+            tried.returncode == 0
+            and "0 agents would be imported, 2 were registered already, 0 of them" in tried.stdout
+        )
+        nodes.change("m1", "add_group", {"group": "g2"})
+        nodes.change("m1", "assign_group", {"id": "001", "group": "g2"})
+        tried = nodes.garrison("m1", "restore", str(file), "--dry-run")
+        assert tried.returncode == 1 and "agent 001 has other groups here" in tried.stderr
+
+        async def hello() -> bytes:
+            agent = Agent(id="001", name="web", ip="any", key=key)
+            link = await StockAgent(agent).connect(nodes.agent_port, nodes["m1"].address)
+            return await link.hello()
+
+        assert asyncio.run(hello()) == b"#!-agent ack ", "an agent's key of before is good"
+
+
+def former_manager(home: Path) -> Path:
+    """The home of a 4.x manager with one live agent, its groups, and a rule file."""
+    for folder in ("etc/shared/web", "etc/rules", "ruleset/rules", "queue/db", "logs/alerts"):
+        (home / folder).mkdir(parents=True)
+    (home / "etc/client.keys").write_text(f"001 web any {'a' * 64}\n002 !old any {'b' * 64}\nnonsense\n")
+    (home / "etc/shared/web/agent.conf").write_text("<agent_config>\n</agent_config>\n")
+    (home / "etc/rules/local_rules.xml").write_bytes(RULES)
+    (home / "ruleset/rules/0999-stock.xml").write_bytes(RULES.replace(b"100001", b"5710"))
+    (home / "etc/ossec.conf").write_text("<ossec_config><global><odd>yes</odd></global></ossec_config>")
+    with sqlite3.connect(home / "queue/db/global.db") as link:
+        link.execute('CREATE TABLE agent (id INTEGER PRIMARY KEY, name TEXT, "group" TEXT)')
+        link.execute("INSERT INTO agent VALUES (0, 'manager', NULL), (1, 'web', 'default,web')")
+    link.close()
+    return home
+
+
+def test_agents_of_a_former_manager_are_known_before_the_ports_open(tmp_path: Path) -> None:
+    old = former_manager(tmp_path / "ossec")
+    with cluster(tmp_path / "new", start=False) as nodes:
+        done = nodes.garrison("m1", "import-home", str(old))
+        assert "1 agents will be registered at the first start" in done.stdout, done.stdout + done.stderr
+        assert done.returncode == 1 and "client.keys:3" in done.stderr
+        assert "not imported: logs/alerts" in done.stdout and "odd" in done.stdout
+        nodes.start()
+
+        async def hello() -> bytes:
+            agent = Agent(id="001", name="web", ip="any", key="a" * 64)
+            link = await StockAgent(agent).connect(nodes.agent_port, nodes["m1"].address)
+            return await link.hello()
+
+        assert asyncio.run(hello()) == b"#!-agent ack "
+        assert agents(nodes) == {"001": ["default", "web"]}
+        assert (nodes["m1"].home / "etc/rules/local_rules.xml").read_bytes() == RULES
+        assert (nodes["m1"].home / "etc/rules/0999-stock.xml").is_file()
+        assert nodes.change("m1", "add_agent", {"name": "new"})["id"] == "003", "002 was given before"
+        again = nodes.garrison("m1", "import-home", str(old), "--dry-run")
+        assert "0 agents would be imported, 1 were registered" in again.stdout, again.stdout + again.stderr
+        wrong = nodes.garrison("m1", "import-home", str(tmp_path / "absent"))
+        assert wrong.returncode == 1 and "not a manager's home" in wrong.stderr
+
+
+def packed(path: Path, members: dict[str, bytes], kind: bytes = tarfile.REGTYPE, link: str = "") -> Path:
+    with tarfile.open(path, "w:gz") as tar:
+        for name, data in members.items():
+            member = tarfile.TarInfo(name)
+            member.size, member.type, member.linkname = len(data), kind, link
+            tar.addfile(member, io.BytesIO(data))
+    return path
+
+
+def test_files_that_are_no_backups_are_refused_whole(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    good = tmp_path / "good.tar.gz"
+    write_archive(good, "wazuh", "m1", {KEYS: b"", "etc/rules/a.xml": b"x"})
+    assert read_archive(good).parts == {KEYS: b"", "etc/rules/a.xml": b"x"}
+    head = {"format": 1, "parts": {KEYS: {"sha256": "0" * 64}}}
+    for wrong in (
+        tmp_path / "absent",
+        packed(tmp_path / "a", {"../etc/passwd": b"x"}),
+        packed(tmp_path / "b", {"/etc/passwd": b"x"}),
+        packed(tmp_path / "c", {"etc/rules/../../x": b"x"}),
+        packed(tmp_path / "d", {"etc/rules/a.xml": b""}, tarfile.SYMTYPE, "/etc/passwd"),
+        packed(tmp_path / "e", {KEYS: b""}),
+        packed(tmp_path / "f", {LIST: b"{", KEYS: b""}),
+        packed(tmp_path / "g", {LIST: json.dumps(head).encode(), KEYS: b"changed"}),
+        packed(tmp_path / "h", {LIST: json.dumps({**head, "format": 2}).encode(), KEYS: b""}),
+        packed(tmp_path / "i", {LIST: json.dumps({"format": 1, "parts": {}}).encode(), KEYS: b""}),
+        packed(tmp_path / "j", {LIST: json.dumps({"format": 1, "parts": {KEYS: 7}}).encode(), KEYS: b""}),
+    ):
+        with pytest.raises(StoreError):
+            read_archive(wrong)
+    bomb = {"etc/lists/a": b"0" * (32 << 20)}
+    with monkeypatch.context() as patch:
+        patch.setattr(archive_store, "MAX_ARCHIVE_BYTES", 1 << 20)
+        with pytest.raises(StoreError, match="together"):
+            read_archive(packed(tmp_path / "k", bomb))
+        with pytest.raises(StoreError, match="etc/lists/a"):
+            write_archive(tmp_path / "l", "wazuh", "m1", bomb)
+    cut = tmp_path / "cut"
+    cut.write_bytes(good.read_bytes()[:-30])
+    with pytest.raises(StoreError):
+        read_archive(cut)
+    assert main(["restore", str(cut), "--home", str(tmp_path)]) == 1
+    assert "cannot be read as a backup" in capsys.readouterr().err

@@ -1,0 +1,402 @@
+"""A node's API without a node: the real application and security store over the fabric in memory.
+
+async with api_node(tmp_path) as node:
+    answer = await node.call("GET", "/security/users/me")      # as the first administrator
+    reader = await node.log_in("reader", "...")
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import json
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+from urllib.parse import urlencode
+
+from garrison.api.agents.index import AgentIndex, agent_index_of
+from garrison.api.agents.items import AgentRow, manager_row
+from garrison.api.backend.thread_pool_serve import ThreadPool
+from garrison.api.http.application_serve import Application
+from garrison.api.http.envelope import ApiReply
+from garrison.api.http.errors import ApiError
+from garrison.api.http.request import RequestHead
+from garrison.api.http.routes import Router
+from garrison.api.http.settings import ApiSettings, read_settings
+from garrison.api.ports import Api, NodeDetails
+from garrison.api.route_table import all_routes
+from garrison.api.ruleset.store import RulesetFiles
+from garrison.api.security import passwords
+from garrison.api.security.accounts_serve import Accounts
+from garrison.api.security.store import SecurityStore
+from garrison.cluster.status.known_nodes import KnownNode
+from garrison.config.home import Home
+from garrison.config.model import RulesetConfig
+from garrison.fabric.dispatcher import Gathered, gather_answers
+from garrison.fabric.link import NodeAway
+from garrison.ground.clock import Clock
+from garrison.ground.errors import Fault, GarrisonError, Refused
+from garrison.ground.questions import TABLE, A, Question, answer_type, convert, plain
+from garrison.ground.tasks import Stop, TaskSet
+from garrison.registry.model import Agent
+from garrison.registry.statuses.model import AgentStatus
+from garrison.search.messages import CountAlerts, CountedAlerts, FindAlerts, FoundAlerts
+from garrison.search.stream_serve import AlertStream
+from tests.support.clock import FakeClock, SeededEntropy
+from tests.support.memory_fabric import Hub
+
+CHEAP = 4
+"""The cost of a password's hash, as a power of two: with the usual one, hashing is half of what a test of the API
+takes."""
+
+
+@dataclass
+class PlayedAgents:
+    """Agents as a test lays them out."""
+
+    manager: AgentRow
+    table: dict[str, Agent] = field(default_factory=dict)
+    statuses: dict[str, AgentStatus] = field(default_factory=dict)
+
+    def agent(self, identity: str) -> Agent | None:
+        return self.table.get(identity)
+
+    def index(self) -> AgentIndex:
+        return agent_index_of(self.manager, self.table.values(), self.status)
+
+    def status(self, identity: str) -> AgentStatus | None:
+        return self.statuses.get(identity)
+
+
+@dataclass
+class PlayedGroups:
+    """Groups as a test lays them out: name -> file -> content."""
+
+    folders: dict[str, dict[str, bytes]] = field(
+        default_factory=lambda: {"default": {"agent.conf": b"<agent_config/>\n"}}
+    )
+
+    def groups(self) -> list[str]:
+        return sorted(self.folders)
+
+    def group_exists(self, name: str) -> bool:
+        return name in self.folders
+
+    def contents_of(self, group: str) -> dict[str, bytes]:
+        if group not in self.folders:
+            raise Refused("The group does not exist", 1710)
+        return {**self.folders[group], "merged.mg": b"".join(self.folders[group].values())}
+
+    def bundle_sum(self, groups: tuple[str, ...]) -> str | None:
+        return "0" * 32
+
+
+@dataclass
+class PlayedCluster:
+    """Nodes with prepared answers; `done` records the commands."""
+
+    name: str = "node01"
+    host_name: str = "mgr-a"
+    cluster_name: str = "lab"
+    is_cluster: bool = True
+    infos: list[NodeDetails] = field(
+        default_factory=lambda: [
+            NodeDetails(name="node01", type="master", version="4.14.7", address="192.0.2.1"),
+            NodeDetails(name="node02", type="worker", version="4.14.7", address="192.0.2.2"),
+        ]
+    )
+    down: list[KnownNode] = field(default_factory=list)
+    answers: dict[str, Any] = field(default_factory=dict)
+    """Question or command -> the answer, or an exception."""
+    asked: list[tuple[str, str, dict[str, Any]]] = field(default_factory=list)
+    done: list[tuple[str, dict[str, Any], str]] = field(default_factory=list)
+    files: dict[str, bytes | None] = field(default_factory=dict)
+    wanted: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    """The precondition of each changed file."""
+    notes: list[tuple[str, str, str]] = field(default_factory=list)
+    faults: list[Fault] = field(default_factory=list)
+    held: dict[str, list[bytes]] = field(default_factory=dict)
+    """The versions of each file, the newest first."""
+    replies: list[dict[str, Any]] = field(default_factory=list)
+    tried: list[tuple[str, bytes, Sequence[Mapping[str, Any]]]] = field(default_factory=list)
+
+    def host_of(self, node: str) -> str:
+        return f"host-of-{node}"
+
+    def nodes(self) -> Sequence[NodeDetails]:
+        return self.infos
+
+    def absent(self) -> Sequence[KnownNode]:
+        return self.down
+
+    async def ask(self, node: str, question: Question[A]) -> A:
+        """Return the answer of `node`, which may be this one. Errors: `Refused`, `NodeAway`, `FabricError`."""
+        name, given = TABLE[type(question)].name, plain(question)
+        self.asked.append((node, name, given))
+        return convert(plain(self._answer(name, {**given, "node": node})), answer_type(question))
+
+    async def ask_all(self, nodes: Sequence[str], question: Question[A]) -> Gathered[A]:
+        """Ask several nodes at once."""
+        return await gather_answers({node: self.ask(node, question) for node in nodes})
+
+    async def do(self, question: Question[A], who: str, *, is_noted: bool = True) -> A:
+        """Run a command of the tools for `who`. A change is recorded in the journal unless `is_noted` is False."""
+        found = await self.do_named(TABLE[type(question)].name, plain(question), who, is_noted=is_noted)
+        return convert(plain(found), answer_type(question))
+
+    async def ask_named(
+        self, node: str, question: str, given: Mapping[str, Any], within_s: float = 10.0
+    ) -> Any:
+        self.asked.append((node, question, dict(given)))
+        return self._answer(question, given)
+
+    async def ask_all_named(
+        self, nodes: Sequence[str], question: str, given: Mapping[str, Any], within_s: float = 10.0
+    ) -> dict[str, Any]:
+        found: dict[str, Any] = {}
+        for node in nodes:
+            try:
+                found[node] = await self.ask_named(node, question, {**given, "node": node})
+            except GarrisonError as error:
+                found[node] = error
+        return found
+
+    async def do_named(
+        self, command: str, given: Mapping[str, Any], who: str, *, is_noted: bool = True
+    ) -> Any:
+        self.done.append((command, dict(given), who))
+        return self._answer(command, given)
+
+    def _answer(self, name: str, given: Mapping[str, Any]) -> Any:
+        if name not in self.answers:
+            raise NodeAway(f"nobody plays {name}")
+        answer = self.answers[name]
+        if callable(answer):
+            answer = answer(given)
+        if isinstance(answer, Exception):
+            raise answer
+        return answer
+
+    async def note(self, kind: str, about: str, who: str) -> None:
+        self.notes.append((kind, about, who))
+
+    async def faults_with(self, path: str, content: bytes) -> Sequence[Fault]:
+        return [each for each in self.faults if each.path == path]
+
+    async def try_with(
+        self, path: str, content: bytes, logs: Sequence[Mapping[str, Any]]
+    ) -> tuple[Sequence[Fault], Sequence[Mapping[str, Any]]]:
+        self.tried.append((path, content, logs))
+        return await self.faults_with(path, content), self.replies
+
+    async def versions(self, path: str) -> Sequence[Mapping[str, Any]]:
+        return [
+            {
+                "digest": hashlib.sha256(content).hexdigest(),
+                "size": len(content),
+                "at": 1.7e9 - place,
+                "who": "api:ann",
+                "node": self.name,
+                "present": place == 0,
+            }
+            for place, content in enumerate(self.held.get(path, ()))
+        ]
+
+    async def version(self, path: str, digest: str) -> bytes:
+        for content in self.held.get(path, ()):
+            if hashlib.sha256(content).hexdigest() == digest:
+                return content
+        raise Refused("no such version", 1006)
+
+    async def change_file(
+        self, path: str, content: bytes | None, who: str, wanted: Sequence[str] = ()
+    ) -> None:
+        self.wanted[path] = tuple(wanted)
+        self.files[path] = content
+
+
+def no_alerts(asked: FindAlerts | CountAlerts) -> FoundAlerts | CountedAlerts:
+    """The answer of a node without alerts."""
+    told: dict[str, Any] = {"reached": asked.filter.since, "damaged": 0}
+    if isinstance(asked, FindAlerts):
+        return FoundAlerts(**told, matched=0, hits=())
+    none = (0,) * asked.buckets
+    return CountedAlerts(**told, low=none, medium=none, high=none, rules=(), agents=())
+
+
+@dataclass
+class PlayedAlerts:
+    """Prepared answers about alerts; one function answers both kinds of questions."""
+
+    answer: Callable[[str, Any], Any] = lambda node, asked: no_alerts(asked)
+    asked: list[tuple[str, Any]] = field(default_factory=list)
+
+    async def find(self, asked: Mapping[str, Any]) -> dict[str, Any]:
+        self.asked += asked.items()
+        return {node: self.answer(node, question) for node, question in asked.items()}
+
+    async def tally(self, nodes: Sequence[str], asked: Any) -> dict[str, Any]:
+        return await self.find(dict.fromkeys(nodes, asked))
+
+
+@dataclass
+class ApiNode:
+    """One node's API and its dependencies."""
+
+    application: Application
+    store: SecurityStore
+    clock: FakeClock
+    agents: PlayedAgents
+    groups: PlayedGroups
+    cluster: PlayedCluster
+    words: dict[str, str]
+    hub: Hub
+    alerts: PlayedAlerts
+    stream: AlertStream
+    token: str = ""
+
+    async def log_in(
+        self,
+        name: str,
+        password: str,
+        *,
+        address: str = "192.0.2.99",
+        method: str = "POST",
+        path: str = "/security/user/authenticate",
+        body: Any = None,
+    ) -> ApiReply:
+        """The answer to a log-in."""
+        basic = base64.b64encode(f"{name}:{password}".encode()).decode()
+        headers = {"authorization": f"Basic {basic}"}
+        return await self.raw(method, path, headers=headers, body=body, address=address)
+
+    async def token_of(self, name: str, password: str) -> str:
+        """A token of the user."""
+        reply = await self.log_in(name, password)
+        assert reply.status == 200, reply.body
+        return str(json.loads(reply.body)["data"]["token"])
+
+    async def raw(
+        self,
+        method: str,
+        path: str,
+        query: Mapping[str, Any] | str = "",
+        *,
+        headers: Mapping[str, str] | None = None,
+        body: Any = None,
+        address: str = "192.0.2.99",
+    ) -> ApiReply:
+        """The answer to any request; `body` is bytes, or a value for JSON."""
+        content = b"" if body is None else body if isinstance(body, bytes) else json.dumps(body).encode()
+        more = {} if body is None or isinstance(body, bytes) else {"content-type": "application/json"}
+        head = RequestHead(
+            method=method,
+            path=path,
+            query=query if isinstance(query, str) else urlencode(query),
+            headers={**more, **(headers or {})},
+            address=address,
+        )
+
+        async def read(most: int) -> bytes:
+            if len(content) > most:
+                raise ApiError(413, "too long", 413)
+            return content
+
+        return await self.application.answer(head, read)
+
+    async def call(
+        self,
+        method: str,
+        path: str,
+        query: Mapping[str, Any] | str = "",
+        *,
+        body: Any = None,
+        token: str | None = None,
+        status: int = 200,
+        content_type: str = "",
+    ) -> Any:
+        """The values of an answer, as the administrator unless `token` is given; its status must be `status`."""
+        headers = {"authorization": f"Bearer {self.token if token is None else token}"}
+        if content_type:
+            headers["content-type"] = content_type
+        reply = await self.raw(method, path, query, headers=headers, body=body)
+        assert reply.status == status, (reply.status, reply.body)
+        return json.loads(reply.body) if "json" in reply.content_type else reply.body
+
+    async def user_with(self, name: str, *policies: Mapping[str, Any]) -> str:
+        """The token of a new user who has exactly these policies."""
+        password = "Another.Passw0rd"
+        user = await self.call("POST", "/security/users", body={"username": name, "password": password})
+        role = await self.call("POST", "/security/roles", body={"name": f"{name}-role"})
+        number, role_number = user["data"]["affected_items"][0]["id"], role["data"]["affected_items"][0]["id"]
+        for place, given in enumerate(policies):
+            # A unique dummy resource, because the API refuses a policy that equals another one.
+            policy = {**given, "resources": [*given["resources"], f"list:file:of-{name}-{place}"]}
+            made = await self.call(
+                "POST", "/security/policies", body={"name": f"{name}-{place}", "policy": policy}
+            )
+            assert made["error"] == 0, made
+            ident = made["data"]["affected_items"][0]["id"]
+            await self.call("POST", f"/security/roles/{role_number}/policies", {"policy_ids": ident})
+        await self.call("POST", f"/security/users/{number}/roles", {"role_ids": role_number})
+        return await self.token_of(name, password)
+
+
+def settings_of(**api: Any) -> ApiSettings:
+    """Settings with these keys of api.yaml."""
+    return read_settings(api, None, "api.yaml", "security.yaml")
+
+
+@asynccontextmanager
+async def api_node(
+    folder: Path,
+    *,
+    hub: Hub | None = None,
+    name: str = "node01",
+    clock: Clock | None = None,
+    is_master: bool = True,
+    settings: ApiSettings | None = None,
+) -> AsyncIterator[ApiNode]:
+    """One node's API, ready; the first administrator is logged in where this node is the master."""
+    clock = clock or FakeClock()
+    assert isinstance(clock, FakeClock)
+    hub = hub or Hub(clock)
+    settings = settings or settings_of(access={"max_request_per_minute": 0})
+    words: dict[str, str] = {}
+    entropy = SeededEntropy(sum(name.encode()))
+    store = SecurityStore(hub.link(name), folder, settings, clock, entropy, lambda: is_master, words.update)
+    groups, cluster = PlayedGroups(), PlayedCluster(name=name)
+    agents = PlayedAgents(manager_row(cluster.host_name, name))
+    alerts, stream = PlayedAlerts(), AlertStream(hub.link(name), clock, lambda least_level: None)
+    api = Api(
+        home=Home(folder),
+        settings=settings,
+        clock=clock,
+        accounts=Accounts(store, settings, clock, entropy),
+        agents=agents,
+        groups=groups,
+        cluster=cluster,
+        thread_pool=ThreadPool(),
+        ruleset=RulesetFiles(folder, RulesetConfig),
+        alerts=alerts,
+        stream=stream,
+    )
+    application = Application(Router(all_routes()), api)
+    node = ApiNode(application, store, clock, agents, groups, cluster, words, hub, alerts, stream)
+    stop, task_set = Stop(), TaskSet("api")
+    running = task_set.start(store.run(stop), name="store")
+    try:
+        with patch.object(passwords, "COST", CHEAP):
+            await store.ready.wait()
+            if words:
+                node.token = await node.token_of("wazuh", words["wazuh"])
+            yield node
+    finally:
+        stop.set()
+        await clock.advance(5)
+        await running
+        await task_set.end()

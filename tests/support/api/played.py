@@ -1,0 +1,66 @@
+"""An API that answers some calls as a test wants, and asks the real one for the others.
+
+api = played(lab)                          # of `console_pages.console`
+api.answers["GET /x/v1/alerts"] = {...}    # the members of `data`; or a function of the call, an `ApiAnswer`
+api.asked("GET /x/v1/alerts")              # the queries it came with
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any
+from urllib.parse import parse_qsl
+
+import orjson
+
+from garrison.console.ports import ApiAnswer, ApiCall, AskApi
+from tests.support.console.pages import Lab
+
+
+@dataclass
+class PlayedApi:
+    """Returns the prepared answers and records the calls."""
+
+    real: AskApi
+    answers: dict[str, Any] = field(default_factory=dict)
+    calls: list[ApiCall] = field(default_factory=list)
+
+    async def __call__(self, call: ApiCall) -> ApiAnswer:
+        self.calls.append(call)
+        key = f"{call.method} {call.path}"
+        if key not in self.answers:
+            return await self.real(call)
+        answer = self.answers[key]
+        if callable(answer):
+            answer = answer(call)
+        if isinstance(answer, ApiAnswer):
+            return answer
+        return answer_of({"data": answer, "error": 0})
+
+    def asked(self, key: str) -> list[dict[str, str]]:
+        """The queries of these calls."""
+        return [dict(parse_qsl(each.query)) for each in self.calls if f"{each.method} {each.path}" == key]
+
+
+def answer_of(values: Any, status: int = 200) -> ApiAnswer:
+    """An answer with these values as JSON."""
+    content = values if isinstance(values, bytes) else orjson.dumps(values)
+    return ApiAnswer(status=status, content=content, content_type="application/json")
+
+
+def listed(*items: Any, **more: Any) -> dict[str, Any]:
+    """`data` of a list."""
+    return {
+        "affected_items": list(items),
+        "total_affected_items": len(items),
+        "failed_items": [],
+        "total_failed_items": 0,
+        **more,
+    }
+
+
+def played(lab: Lab) -> PlayedApi:
+    """The console of `lab` calls this from now on."""
+    api = PlayedApi(lab.console._api)
+    lab.console._api = api
+    return api
