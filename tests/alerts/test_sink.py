@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from garrison.alerts import sink as sink_module
+from garrison.alerts import buffer_store
 from garrison.alerts.record import Context
 from garrison.alerts.rotation import Rotation
 from garrison.alerts.sink import AlertSink, SinkPlan
@@ -332,7 +332,7 @@ def test_a_start_that_is_killed_while_it_replays_doubles_nothing(tmp_path: Path)
 def test_a_disk_that_hangs_until_the_end_delays_nothing_and_loses_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sink_module, "END_TIMEOUT_S", 0.05)
+    monkeypatch.setattr(buffer_store, "END_TIMEOUT_S", 0.05)
     unwritten, hangs = tmp_path / "unwritten", threading.Event()
     hangs.set()
 
