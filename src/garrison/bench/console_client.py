@@ -5,13 +5,16 @@ Assets are not requested, because browsers cache them.
 
 from __future__ import annotations
 
+import asyncio
 import http.client
 import ssl
 import time
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 from urllib.parse import urlencode
 
 from garrison.bench.console_pages import PageAnswer
+from garrison.bench.options import BenchmarkTarget
 from garrison.ground.errors import Refused
 
 TIMEOUT_S = 60.0
@@ -77,3 +80,23 @@ def first_password(home: Path) -> str:
     if not found:
         raise Refused(f"{path} has no password of {USER}: give --login USER:PASSWORD")
     return found
+
+
+AskPage = Callable[[str], Awaitable[PageAnswer]]
+"""Requests a page of the console by path and query."""
+
+
+async def log_in(target: BenchmarkTarget, login: str | None) -> AskPage:
+    """Log in to the manager's console; return a function that requests pages."""
+    if target.console is None:
+        raise Refused("pages: the manager has no console")
+    if login is not None:
+        user, _, password = login.partition(":")
+    elif target.home is not None:
+        user, password = USER, first_password(target.home)
+    else:
+        raise Refused("pages: a login is needed: give --login USER:PASSWORD, or the manager's --home")
+    certificate = target.home / CERTIFICATE if target.home is not None else None
+    reader = ConsoleReader(*target.console, certificate)
+    await asyncio.to_thread(reader.log_in, user, password)
+    return lambda path: asyncio.to_thread(reader.get, path)

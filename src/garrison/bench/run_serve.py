@@ -1,6 +1,6 @@
 """The tools of a scenario: load processes, the managers' alert files and resource use, and time.
 
-A scenario decides the order of events and evaluates them; all access to processes, files and network is here.
+A scenario decides the order of events and evaluates them; these tools and the clients reach processes and files.
 """
 
 from __future__ import annotations
@@ -18,9 +18,8 @@ from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
 
-from garrison.bench import console_client, tools_client
+from garrison.bench import tools_client
 from garrison.bench.alerts_collect import AlertFollower
-from garrison.bench.console_pages import PageAnswer
 from garrison.bench.histogram import Histogram, merged
 from garrison.bench.load.tally import LoadTally
 from garrison.bench.load.worker_pool_client import WorkerPool
@@ -29,7 +28,7 @@ from garrison.bench.options import BenchmarkOptions, BenchmarkTarget
 from garrison.bench.past_alerts import file_name, past_alerts
 from garrison.bench.plan import SOURCES, AgentSlice, LoadLimits, is_loopback, spread
 from garrison.bench.result import Result
-from garrison.bench.usage import ProcessUsage, UsageReading, cpu_seconds, memory_bytes, used
+from garrison.bench.usage import UsageReading, cpu_seconds, used
 from garrison.bench.usage_collect import cpu_until_now, processes_of_home, read_usage
 from garrison.ground.errors import Refused
 
@@ -39,9 +38,6 @@ test enrollment; twice makes the start of a run slower."""
 
 CONNECT_TIMEOUT_S = 3600.0
 """Half may end the enrollment of very many agents; twice delays the report of a manager that hangs."""
-
-AskPage = Callable[[str], Awaitable[PageAnswer]]
-"""Requests a page of the console by path and query."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -303,15 +299,7 @@ class BenchmarkRun:
             }
             for use in uses
         ]
-        return self.cpu(uses)
-
-    def cpu(self, uses: tuple[ProcessUsage, ...]) -> float:
-        """Return the CPU seconds of all processes."""
         return cpu_seconds(uses)
-
-    def memory(self, readings: dict[int, UsageReading]) -> int:
-        """Return the memory of all processes in bytes."""
-        return memory_bytes(readings)
 
     async def events_received(self) -> int | None:
         """Return the number of events that all managers have received; None if one does not report it."""
@@ -322,24 +310,6 @@ class BenchmarkRun:
                 return None
             total += count
         return total
-
-    # -- the console ----------------------------------------------------------------------------------------------
-
-    async def log_in(self) -> AskPage:
-        """Log in to the first manager's console; return a function that requests pages."""
-        target = self.targets[0]
-        if target.console is None:
-            raise Refused("pages: the manager has no console")
-        if self.options.login is not None:
-            user, _, password = self.options.login.partition(":")
-        elif target.home is not None:
-            user, password = console_client.USER, console_client.first_password(target.home)
-        else:
-            raise Refused("pages: a login is needed: give --login USER:PASSWORD, or the manager's --home")
-        certificate = target.home / console_client.CERTIFICATE if target.home is not None else None
-        reader = console_client.ConsoleReader(*target.console, certificate)
-        await asyncio.to_thread(reader.log_in, user, password)
-        return lambda path: asyncio.to_thread(reader.get, path)
 
     def write_past_alerts(self) -> None:
         """Write alerts of the last day to the files of our first node."""
@@ -380,10 +350,6 @@ class BenchmarkRun:
         first = replace(self.targets[0], pids=(node.pid,))
         self.targets = (first, *self.targets[1:])
         return took
-
-    async def tool(self, home: Path, *words: str) -> tuple[float, str]:
-        """Run a tool of the home; return its duration in seconds and its output."""
-        return await tools_client.run_tool(home, [str(home / words[0]), *words[1:]])
 
 
 def write_keys(path: Path, token: str, count: int) -> Path:

@@ -11,12 +11,12 @@ import sys
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
 from garrison.analysis.load import load_folder
 from garrison.analysis.run import Analyzer
+from garrison.demo.cluster_view import DemoClusterView
 from garrison.demo.sample import ssh_lines
 from garrison.demo.stage import DemoFailed, DemoStage
 from garrison.demo.three_candidates import ThreeCandidates
@@ -38,8 +38,10 @@ class Walkthrough:
     log: Path | None = None
 
     candidates: ThreeCandidates = field(init=False)
+    view: DemoClusterView = field(init=False)
 
     def __post_init__(self) -> None:
+        self.view = DemoClusterView(self.stage)
         self.candidates = ThreeCandidates(self.stage, GARRISON, secrets.token_hex(16), PASSWORD)
 
     def home(self, name: str) -> Path:
@@ -88,7 +90,7 @@ class Walkthrough:
         stage.step("Three managers become one cluster")
         stage.run(self._control("master"), "start")
         stage.run_together([(self._control(name), "start") for name in ("worker-1", "worker-2")])
-        stage.wait("three nodes in the list", lambda: len(self._nodes()) == 3)
+        stage.wait("three nodes in the list", lambda: len(self.view.nodes()) == 3)
         stage.run(self._bin("master", "cluster_control"), "-l")
         stage.run(self._bin("worker-1", "cluster_control"), "-i")
         stage.wait("the first users of the console", lambda: self.console() is not None)
@@ -118,7 +120,7 @@ class Walkthrough:
         stage.run(self._control("agent-0"), "start")
         stage.run_together([(self._control(name), "start") for name in ("agent-1", *self._balanced())])
         expected = 2 + len(self._balanced())
-        stage.wait("all agents are active", lambda: self._active() == expected)
+        stage.wait("all agents are active", lambda: self.view.active() == expected)
         stage.run(self._bin("master", "cluster_control"), "-a")
         stage.run(self._bin("master", "agent_control"), "-l")
         stage.say("(the same tool on a worker says where to go, and ends with status 1)")
@@ -133,14 +135,16 @@ class Walkthrough:
         with self._source(0).open("ab") as file:
             file.writelines(line + b"\n" for line in lines)
         took = stage.wait(
-            "every line is in the archives", lambda: len(self._archived("agent-100")) >= len(lines)
+            "every line is in the archives", lambda: len(self.view.archived("agent-100")) >= len(lines)
         )
         stage.say(f"all of them arrived {took:.1f} s later")
-        received = [line.encode("utf-8", "surrogateescape") for line in self._archived("agent-100")]
+        received = [line.encode("utf-8", "surrogateescape") for line in self.view.archived("agent-100")]
         if received != [line.decode("utf-8", "replace").encode() for line in lines]:
             raise DemoFailed("the archives do not hold every line once and in order")
         alerts = [
-            alert for alert in self._alerts("worker-1") if alert["location"].endswith(self._source(0).name)
+            alert
+            for alert in self.view.alerts("worker-1")
+            if alert["location"].endswith(self._source(0).name)
         ]
         expected = expected_rules(lines)
         found = [int(alert["rule"]["id"]) for alert in alerts]
@@ -177,24 +181,26 @@ class Walkthrough:
         pid = int((self.home("worker-1") / "var/run/garrison-node.pid").read_text())
         stage.say(f"$ kill -9 {pid}        # worker-1")
         os.kill(pid, signal.SIGKILL)
-        before = len(self._archived("agent-100"))
+        before = len(self.view.archived("agent-100"))
         lines = [
             f"Dec 10 12:00:{number:02d} gate sshd[9]: Invalid user moved{number} from 203.0.113.9"
             for number in range(20)
         ]
         with self._source(0).open("a") as file:
             file.writelines(line + "\n" for line in lines)
-        took = stage.wait("agent-100 is active on worker-2", lambda: self._node_of("agent-100") == "worker-2")
+        took = stage.wait(
+            "agent-100 is active on worker-2", lambda: self.view.node_of("agent-100") == "worker-2"
+        )
         stage.say(f"agent-100 was active on worker-2 {took:.1f} s after its node died")
         stage.run(self._bin("master", "cluster_control"), "-a")
         stage.wait(
-            "the lines written meanwhile", lambda: len(self._archived("agent-100")) >= before + len(lines)
+            "the lines written meanwhile", lambda: len(self.view.archived("agent-100")) >= before + len(lines)
         )
-        if self._archived("agent-100")[before:] != lines:
+        if self.view.archived("agent-100")[before:] != lines:
             raise DemoFailed("lines written while the worker was down were lost or doubled")
         stage.say(f"the {len(lines)} lines that were written meanwhile arrived, each once")
         stage.run(self._control("worker-1"), "start")
-        stage.wait("worker-1 is back", lambda: len(self._nodes()) == 3)
+        stage.wait("worker-1 is back", lambda: len(self.view.nodes()) == 3)
 
     def balance(self) -> None:
         """Connect an agent through nginx, and stop its node; the agent moves to another one."""
@@ -207,7 +213,7 @@ class Walkthrough:
             return
         folder = self.home("balancer")
         folder.mkdir(exist_ok=True)
-        stage.say(self._nginx_conf_command())
+        stage.say(f"$ garrison balancer-config nginx --bind {BALANCER} > nginx.conf && nginx -c nginx.conf")
         config = stage.run(
             *GARRISON, "balancer-config", "nginx", "--home", self.home("master"), "--bind", BALANCER,
             "--folder", folder, show=False,
@@ -217,21 +223,18 @@ class Walkthrough:
         stage.run(self.nginx, "-e", folder / "start.log", "-c", folder / "nginx.conf")
         stage.run(self._bin("agent-2", "agent-auth"), "-m", BALANCER, "-P", PASSWORD, "-A", "agent-102")
         stage.run(self._control("agent-2"), "start")
-        stage.wait("agent-102 is active", lambda: self._node_of("agent-102") != "unknown")
-        node = self._node_of("agent-102")
+        stage.wait("agent-102 is active", lambda: self.view.node_of("agent-102") != "unknown")
+        node = self.view.node_of("agent-102")
         stage.say(f"agent-102 came through the balancer to {node}; now that node stops")
         stage.run(self._control(node), "stop")
         took = stage.wait(
-            "agent-102 is active elsewhere", lambda: self._node_of("agent-102") not in (node, "unknown")
+            "agent-102 is active elsewhere", lambda: self.view.node_of("agent-102") not in (node, "unknown")
         )
-        stage.say(f"agent-102 was active on {self._node_of('agent-102')} {took:.1f} s later")
+        stage.say(f"agent-102 was active on {self.view.node_of('agent-102')} {took:.1f} s later")
         stage.run(self._bin("master", "cluster_control"), "-a")
         stage.run(self._control(node), "start")
 
-    def _nginx_conf_command(self) -> str:
-        return f"$ garrison balancer-config nginx --bind {BALANCER} > nginx.conf && nginx -c nginx.conf"
-
-    # -- reading the cluster's state ----------------------------------------------------------------------------------
+    # -- paths and inputs ---------- ----------------------------------------------------------------------------------
 
     def _servers(self) -> Iterator[tuple[str, ...]]:
         yield (WORKER_1, WORKER_2)
@@ -252,40 +255,6 @@ class Walkthrough:
         path = self.stage.folder / f"ssh-{number}.log"
         path.touch()
         return path
-
-    def _rows(self, *words: str) -> list[list[str]]:
-        output = self.stage.run(self._bin("master", "cluster_control"), *words, show=False, expect=None)
-        return [line.split() for line in output.splitlines()[1:]]
-
-    def _nodes(self) -> list[list[str]]:
-        return self._rows("-l")
-
-    def _active(self) -> int:
-        return sum(row[3] == "active" and row[0] != "000" for row in self._rows("-a"))
-
-    def _node_of(self, agent: str) -> str:
-        """Return the node on which the agent is active; `unknown` without one."""
-        row = next((row for row in self._rows("-a") if row[1] == agent and row[3] == "active"), None)
-        return row[-1] if row else "unknown"
-
-    def _json_lines(self, node: str, path: str) -> list[dict[str, Any]]:
-        file = self.home(node) / path
-        if not file.exists():
-            return []
-        whole = file.read_bytes().rpartition(b"\n")[0]
-        return [json.loads(line.decode("utf-8", "surrogateescape")) for line in whole.split(b"\n") if line]
-
-    def _archived(self, agent: str) -> list[str]:
-        """Return the agent's lines from the archives: those of worker-1, then the later ones of the others."""
-        return [
-            row["full_log"]
-            for node in ("worker-1", "worker-2", "master")
-            for row in self._json_lines(node, "logs/archives/archives.json")
-            if row["agent"].get("name") == agent and row["location"].endswith(".log")
-        ]
-
-    def _alerts(self, node: str) -> list[dict[str, Any]]:
-        return self._json_lines(node, "logs/alerts/alerts.json")
 
     def _log_lines(self) -> list[bytes]:
         if self.log is not None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from garrison.bench.load.tally import LoadTally
 from garrison.bench.run_serve import BenchmarkRun
+from garrison.bench.usage import memory_bytes
 
 MIN_TIMEOUT_S = 60.0
 MIN_RATE_PER_S = 50.0
@@ -36,7 +37,7 @@ async def connect_all(run: BenchmarkRun, *, spreads: bool = False) -> LoadTally:
     cpu_s = run.note_usage(before, after, seconds)
     if after and tally.connects:
         result.note("connect: CPU of an agent", cpu_s / tally.connects, "s", "less")
-        grown = run.memory(after) - run.memory(before)
+        grown = memory_bytes(after) - memory_bytes(before)
         result.note("memory: growth per agent", grown / tally.connects / 1000, "kB", "less")
     if tally.up < agents:
         result.problems.append(f"only {tally.up} of {agents} agents were connected after {seconds:.0f} s")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from garrison.bench.run_serve import BenchmarkRun
+from garrison.bench.tools_client import run_tool
 from garrison.ground.errors import Refused
 
 TOOLS = (("bin/cluster_control", "-a"), ("bin/agent_control", "-l"))
@@ -33,7 +34,7 @@ async def _time(run: BenchmarkRun, home: Path, words: tuple[str, str]) -> None:
     times, lines = [], 0
     for _ in range(run.options.runs):
         run.say(f"{name} ...")
-        took, text = await run.tool(home, *words)
+        took, text = await run_tool(home, [str(home / words[0]), words[1]])
         times.append(took)
         lines = text.count("\n")
     run.result.note(f"{name}: lines", lines)

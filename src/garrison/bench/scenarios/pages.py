@@ -5,9 +5,10 @@ One user requests all pages in turn, several times, so that each page is measure
 
 from __future__ import annotations
 
+from garrison.bench.console_client import AskPage, log_in
 from garrison.bench.console_pages import TOPICS, PageAnswer, fault_of, paths, topic_in
 from garrison.bench.histogram import Histogram
-from garrison.bench.run_serve import AskPage, BenchmarkRun
+from garrison.bench.run_serve import BenchmarkRun
 
 CONNECT_TIMEOUT_S = 900.0
 MIN_ROUND_S = 3.0
@@ -49,7 +50,7 @@ async def play(run: BenchmarkRun) -> None:
     """Prepare our own nodes if there are any, log in, and measure every page."""
     if run.own is not None:
         await _prepare(run)
-    ask = await run.log_in()
+    ask = await log_in(run.targets[0], run.options.login)
     topics = {name: found for name in TOPICS if (found := await _topic(ask, name)) is not None}
     pages = [PageTimes(path) for path in paths(topics, run.options.agents)]
     run.say(f"{len(pages)} pages, {run.options.runs} times each ...")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from garrison.bench.load.tally import LoadTally
 from garrison.bench.run_serve import BenchmarkRun
 from garrison.bench.scenarios.connect import connect_all
+from garrison.bench.usage import memory_bytes
 
 
 async def play(run: BenchmarkRun) -> None:
@@ -12,7 +13,7 @@ async def play(run: BenchmarkRun) -> None:
     options, result = run.options, run.result
     await run.start_workers(events_per_s=options.rate)
     await run.get_keys()
-    empty = run.memory(run.usage())
+    empty = memory_bytes(run.usage())
     await connect_all(run)
     run.say("the manager settles ...")
     await run.sleep(min(2 * options.keepalive_s, options.seconds))
@@ -40,7 +41,7 @@ async def play(run: BenchmarkRun) -> None:
         result.note("steady: cores used", cpu_s / seconds, "", "less")
         if keepalives and not options.rate:
             result.note("steady: CPU of a keepalive", cpu_s / keepalives, "s", "less")
-        memory = run.memory(after)
+        memory = memory_bytes(after)
         result.note("memory: of all processes", memory / 1e6, "MB", "less")
         result.note("memory: without agents", empty / 1e6, "MB", "less")
         result.note("memory: all in, per agent", memory / options.agents / 1000, "kB", "less")

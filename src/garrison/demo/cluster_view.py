@@ -1,0 +1,55 @@
+"""Reads the state of the demonstration's cluster from its tools and files, as a user would."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from typing import Any
+
+from garrison.demo.stage import DemoStage
+
+
+@dataclass(frozen=True, slots=True)
+class DemoClusterView:
+    """Nodes, agents and alerts of the first cluster."""
+
+    stage: DemoStage
+
+    def _rows(self, *words: str) -> list[list[str]]:
+        output = self.stage.run(
+            self.stage.folder / "master/bin/cluster_control", *words, show=False, expect=None
+        )
+        return [line.split() for line in output.splitlines()[1:]]
+
+    def nodes(self) -> list[list[str]]:
+        """Return the words of each row in the list of nodes."""
+        return self._rows("-l")
+
+    def active(self) -> int:
+        """Return the number of active agents."""
+        return sum(row[3] == "active" and row[0] != "000" for row in self._rows("-a"))
+
+    def node_of(self, agent: str) -> str:
+        """Return the node on which the agent is active; `unknown` without one."""
+        row = next((row for row in self._rows("-a") if row[1] == agent and row[3] == "active"), None)
+        return row[-1] if row else "unknown"
+
+    def _json_lines(self, node: str, path: str) -> list[dict[str, Any]]:
+        file = self.stage.folder / node / path
+        if not file.exists():
+            return []
+        whole = file.read_bytes().rpartition(b"\n")[0]
+        return [json.loads(line.decode("utf-8", "surrogateescape")) for line in whole.split(b"\n") if line]
+
+    def archived(self, agent: str) -> list[str]:
+        """Return the agent's lines from the archives: those of worker-1, then the later ones of the others."""
+        return [
+            row["full_log"]
+            for node in ("worker-1", "worker-2", "master")
+            for row in self._json_lines(node, "logs/archives/archives.json")
+            if row["agent"].get("name") == agent and row["location"].endswith(".log")
+        ]
+
+    def alerts(self, node: str) -> list[dict[str, Any]]:
+        """Return the alerts of the node, oldest first."""
+        return self._json_lines(node, "logs/alerts/alerts.json")
