@@ -81,6 +81,7 @@ REVIEWED = {
     "cli/agent_control.py": "__init__*2",
     "cli/cluster/config.py": "_diff",
     "api/backend/serve.py": "_read_with",
+    "node/parts.py": "__get__ build_all*2",
     "node/config_load.py": "_changed*2 unapplied*2",
     "cluster/settings/commands.py": "_check*2",
     "cluster/keys/placement_load.py": "_read_bundle",

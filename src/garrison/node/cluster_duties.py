@@ -1,0 +1,151 @@
+"""Builds the parts that carry out a node's duties in the cluster."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from garrison.cluster.admission.plan import AdmissionLimits
+from garrison.cluster.admission.serve import Admission
+from garrison.cluster.balance.commands import order_move
+from garrison.cluster.balance.load_serve import LoadReport
+from garrison.cluster.balance.serve import Balancer, BalancerDependencies
+from garrison.cluster.drain.commands import neighbors
+from garrison.cluster.drain.serve import Draining
+from garrison.cluster.members.own_name_serve import OwnName
+from garrison.cluster.members.serve import Membership, MembershipDependencies, store_nodes
+from garrison.cluster.status.agent_watch_serve import AgentWatch
+from garrison.cluster.status.old_agents_serve import OldAgents
+from garrison.config.sections.cluster import EVERYWHERE
+from garrison.fabric.engine.conf import replicas
+from garrison.fabric.engine.process_serve import own_member
+from garrison.fabric.peers_client import EnginePeers
+
+if TYPE_CHECKING:
+    from garrison.node.assemble import Node
+
+
+def make_admission(node: Node) -> Admission | None:
+    """Return the part that closes the agents' port after a fault; None without that port."""
+    if node.agents is None:
+        return None
+    internal = node.config.internal
+    limits = AdmissionLimits(
+        low_disk_bytes=internal.garrison_low_disk_mb << 20,
+        engine_away_s=float(internal.garrison_engine_away_close_s),
+    )
+    return Admission(
+        node.agents,
+        node.home.logs,
+        limits,
+        node.clock,
+        outputs_work=node.analysis.outputs.healthy,
+        engine_works=node.link.is_connected,
+        publish=lambda reason: node.presence.change(closed=reason),
+    )
+
+
+def make_draining(node: Node) -> Draining:
+    """Return the part that moves all agents to other nodes."""
+    admission = node.admission
+    return Draining(
+        node.drains,
+        node.agents,
+        node.clock,
+        node_of=node.coordinator.other_node_of,
+        neighbors=lambda: neighbors(node.presence.nodes(), node.drains.all(), node.node_name),
+        set_draining=admission.set_draining if admission is not None else lambda is_draining: None,
+        is_flushed=partial(_is_flushed, node),
+    )
+
+
+def _is_flushed(node: Node) -> bool:
+    """Return True when the alerts of all received events are on the disk."""
+    is_here = node.acceptor_pool is None or node.acceptor_pool.is_handed_on()
+    return is_here and node.analysis.outputs.pending_bytes == 0
+
+
+def make_membership(node: Node) -> Membership:
+    """Return the part that follows the list of the engine's members."""
+    deps = MembershipDependencies(
+        link=node.link,
+        lease=node.lease,
+        presence=node.presence,
+        cluster_keys=node.cluster_keys,
+        peers=EnginePeers(node.node_name, node.clock, node.entropy, node.home.engine),
+    )
+    return Membership(deps, node.placement.members, node.clock, partial(_use_members, node))
+
+
+async def _use_members(node: Node, wanted: tuple[str, ...]) -> None:
+    """Apply a new list of members to the connection, the engine and `etc/ossec.conf`."""
+    own = node.placement.own if node.placement.own in wanted else None
+    node.link.set_members(wanted, own, replicas=replicas(wanted))
+    if node.engine is not None and own is not None:
+        node.engine.change_members(wanted)
+    elif node.engine is not None:
+        node.engine.retire()
+    node.presence.change(is_member=own is not None)
+    node.config = replace(node.config, cluster=replace(node.config.cluster, nodes=wanted))
+    await store_nodes(node.home, wanted)
+
+
+def make_own_name(node: Node) -> OwnName | None:
+    """Return None unless this node may become a member and is not one yet."""
+    placement, bind_address = node.placement, node.config.cluster.bind_addr
+    if placement.own is not None or bind_address not in EVERYWHERE or node.is_restricted:
+        return None
+    find = partial(own_member, placement.members, bind_address)
+    return OwnName(placement.members, find, node.clock, node.restart)
+
+
+def make_balancer(node: Node) -> Balancer:
+    """Return the part that spreads agents evenly while this node is the master."""
+    deps = BalancerDependencies(
+        lease=node.lease,
+        presence=node.presence,
+        marks=node.drains,
+        status_table=node.status_table,
+        members=node.membership.current,
+        is_connected=node.link.is_connected,
+        order=partial(order_move, node.link, node.agents),
+    )
+    return Balancer(node.config.cluster.balance, deps, node.clock)
+
+
+def make_load_report(node: Node) -> LoadReport:
+    """Return the part that publishes this node's load."""
+    return LoadReport(
+        node.presence,
+        node.clock,
+        agents=lambda: node.agents.connected() if node.agents is not None else 0,
+        most_agents=lambda: node.agents.most_agents() if node.agents is not None else 0,
+        events=lambda: node.analysis.pipeline.received,
+    )
+
+
+def make_agent_watch(node: Node) -> AgentWatch:
+    """Return the part that reports silent agents."""
+    return AgentWatch(
+        node.status_table,
+        node.registry.agent,
+        node.config.global_,
+        node.clock,
+        node.lease.is_held,
+        node.analysis.pipeline.tell,
+    )
+
+
+def make_old_agents(node: Node) -> OldAgents:
+    """Return the part that removes agents after a long absence."""
+    return OldAgents(
+        node.config.internal.monitord_delete_old_agents_min * 60.0,
+        node.clock,
+        statuses=node.status_table.all,
+        agent_of=node.registry.agent,
+        count=node.registry.count,
+        remove=lambda identity: node.registry.remove(identity, node.config.auth.purge),
+        is_master=node.lease.is_held,
+        emit=node.analysis.pipeline.tell,
+    )
