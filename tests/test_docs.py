@@ -20,7 +20,9 @@ HEADING_LINK = re.compile(r"\[[^\]]*\]\(([^)#\s]*)#([^)\s]+)\)")
 TEST = re.compile(r"`(tests/[\w/]+\.py)::(test_\w+)`")
 BLOCK = re.compile(r"```.*?```", re.DOTALL)
 DECISION = re.compile(r"docs/decisions/([\w-]+\.md)")
-SOURCE_FILE = re.compile(r"`([\w./-]+\.(?:py|html|po|js|css))[`:]|(?<= )((?:src|tests)/[\w./-]+\.py)\b")
+SOURCE_FILE = re.compile(
+    r"`([\w./-]+\.(?:py|html|po|js|css))[`:]|(?<= )(?<!--- )((?:src|tests)/[\w./-]+\.py)\b"
+)
 TABLE_ROW = re.compile(r"^\| `([a-z/]+)` \|", re.MULTILINE)
 LAYER = re.compile(r"^(\d)  ((?:[a-z]+ )+) ", re.MULTILINE)
 OURS = re.compile(r"^garrison ([a-z-]+)((?: .*)?)$", re.MULTILINE)

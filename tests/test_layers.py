@@ -17,7 +17,7 @@ ORDER = (
     ("analysis", "fabric", "agent", "console"),
     ("alerts", "registry", "shared", "sigma"),
     ("search", "channel", "enrollment"),
-    ("cluster",),
+    ("cluster", "outputs"),
     ("pipeline",),
     ("workers", "api"),
     ("node",),

@@ -8,7 +8,14 @@ import pytest
 
 from garrison.config import agent_conf
 from garrison.config.parse import parse_manager
-from garrison.config.protected import PATHS, PROGRAMS, protected_values, refused_commands, refused_settings
+from garrison.config.protected import (
+    PATHS,
+    PROGRAMS,
+    TLS_FILES,
+    protected_values,
+    refused_commands,
+    refused_settings,
+)
 from garrison.config.pushed import PushedLayer
 from garrison.config.xml import XmlElement, decode_xml
 from garrison.ground.errors import ConfigError
@@ -72,15 +79,15 @@ def test_every_option_that_takes_a_foreign_path_is_in_the_table() -> None:
                     taken.add(f"{section}/{option}")
             except ConfigError:  # the option takes no such text
                 continue
-    assert taken - set(NO_PATHS) == (PATHS | PROGRAMS) - {"cluster/identity"}
+    assert taken - set(NO_PATHS) == (PATHS | PROGRAMS) - TLS_FILES - {"cluster/identity", "integration/name"}
 
 
 @pytest.mark.parametrize("option", sorted(PATHS | PROGRAMS))
 def test_a_program_or_a_foreign_path_is_refused(option: str) -> None:
-    section, _, name = option.partition("/")
+    section, *_, name = steps = option.split("/")
 
     def refused(value: str, **more: Any) -> list[str]:
-        text = f"<ossec_config>\n<{section}><{name}>{value}</{name}></{section}></ossec_config>"
+        text = f"<ossec_config>\n<{'><'.join(steps)}>{value}</{'></'.join(reversed(steps))}></ossec_config>"
         return [str(fault) for fault in refused_settings(sections(text), "x", HOME, **more)]
 
     for value in (FOREIGN, "../../opt/chosen", "etc/../../x", f"{HOME}/../x", f"{HOME}2/x"):

@@ -64,6 +64,7 @@ class Home:
     archives_json = _HomePath("logs/archives/archives.json")
     archives_log = _HomePath("logs/archives/archives.log")
     firewall = _HomePath("logs/firewall")
+    dead_letters = _HomePath("logs/outputs")
 
     # State
     run = _HomePath("var/run")
@@ -78,6 +79,7 @@ class Home:
     sender_counter = _HomePath("queue/rids/sender_counter")
     unwritten_alerts = _HomePath("queue/alerts-unwritten")
     """Alerts and archive records that could not be written before the node ended."""
+    output_state = _HomePath("queue/outputs")
     drain_mark = _HomePath("queue/drained.json")
     known_nodes = _HomePath("queue/known_nodes.json")
     agents_timestamp = _HomePath("queue/agents-timestamp")

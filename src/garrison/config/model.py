@@ -9,6 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Literal
 
+from garrison.config.outputs.model import OutputConfig
+
 Protocol = Literal["tcp", "udp"]
 
 
@@ -363,6 +365,7 @@ class ManagerConfig:
     auth: AuthConfig = AuthConfig()
     remotes: tuple[RemoteConfig, ...] = ()
     ruleset: RulesetConfig = RulesetConfig()
+    outputs: tuple[OutputConfig, ...] = ()
     labels: tuple[LabelConfig, ...] = ()
     rule_test: RuleTestConfig = RuleTestConfig()
     responding: RespondingConfig = RespondingConfig()

@@ -20,6 +20,7 @@ from garrison.config.model import (
     ManagerConfig,
     RemoteConfig,
 )
+from garrison.config.outputs.sections import read_outputs
 from garrison.config.pushed import PushedLayer, report_forbidden, sections_of
 from garrison.config.sections import agent as agent_sections
 from garrison.config.sections import manager as manager_sections
@@ -127,7 +128,9 @@ def parse_manager(
     _check_listeners(list(zip(remote_sections, remotes, strict=True)), auth_sections, auth, faults)
     globals_ = take("global")
     responding = read_responding(take("command"), take("active-response"), globals_)
+    outputs = read_outputs(take)
     config = ManagerConfig(
+        outputs=outputs,
         global_=manager_sections.read_global(globals_),
         alerts=manager_sections.read_alerts(take("alerts")),
         cluster=read_cluster(sections.take("cluster"), faults),

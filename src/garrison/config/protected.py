@@ -20,10 +20,16 @@ from garrison.config.xml import XmlElement
 from garrison.ground.errors import Fault
 from garrison.ground.log import printable
 
-PROGRAMS = frozenset({"cluster/engine_path"})
+PROGRAMS = frozenset({"cluster/engine_path", "integration/name"})
 """Options that name a program or a library of the host."""
 
-PATHS = frozenset(
+TLS_FILES = frozenset(
+    f"{block}/{name}"
+    for block in ("output/ssl", "syslog_output/ssl")
+    for name in ("certificate_authorities/ca", "certificate", "key")
+)
+
+PATHS = TLS_FILES | frozenset(
     {
         "auth/ssl_agent_ca",
         "auth/ssl_manager_cert",
@@ -42,6 +48,7 @@ PATHS = frozenset(
 MEMBERSHIP = frozenset({"cluster/key", "cluster/nodes"})
 """Options that decide about the cluster of a node."""
 
+_PROTECTED = PROGRAMS | PATHS | MEMBERSHIP
 _SHOWN_CHARS = 80
 _EXCEPTIONS = "upload_configuration.remote_commands.%s.exceptions"
 
@@ -63,7 +70,7 @@ def refused_settings(
         value = _value(element)
         is_allowed = option in PATHS and _is_inside(value, home)
         if value and not is_allowed and (option, value) not in known:
-            section, _, name = option.partition("/")
+            section, *_, name = option.split("/")
             shown = "" if option in MEMBERSHIP else f": {printable(value, _SHOWN_CHARS)}"  # one is a secret
             found.append(
                 Fault(
@@ -86,12 +93,13 @@ def _value(element: XmlElement) -> str:
     return element.text or ",".join(child.text for child in element.children)
 
 
-def _options(sections: Iterable[XmlElement]) -> Iterator[tuple[str, XmlElement]]:
-    for section in sections:
-        for element in section.children:
-            option = f"{section.name}/{element.name}"
-            if option in PROGRAMS | PATHS | MEMBERSHIP:
-                yield option, element
+def _options(elements: Iterable[XmlElement], parent: str = "") -> Iterator[tuple[str, XmlElement]]:
+    for element in elements:
+        option = parent + element.name
+        if option in _PROTECTED:
+            yield option, element
+        elif element.children and any(each.startswith(f"{option}/") for each in _PROTECTED):
+            yield from _options(element.children, f"{option}/")
 
 
 def _is_inside(path: str, home: str) -> bool:

@@ -17,7 +17,7 @@ from garrison.config.xml import XmlElement
 MASK = "*****"
 
 MANY = frozenset(
-    "localfile command active-response wodle remote syslog_output email_alerts integration reports socket".split()
+    "localfile command active-response wodle remote syslog_output email_alerts integration output reports socket".split()
 )
 """Sections that may be repeated, which are always lists."""
 

@@ -59,6 +59,7 @@ from garrison.node.engine_connection import make_engine, make_link
 from garrison.node.group_faults_collect import GroupFaults
 from garrison.node.parts import LazyPart, build_all
 from garrison.node.status import NodeStatus
+from garrison.outputs.serve import OutputSet
 from garrison.pipeline.event_counts_store import EventCounts, KillLoss
 from garrison.pipeline.logtest import LogTestSessions
 from garrison.pipeline.logtest_server import LogTestServer
@@ -211,6 +212,9 @@ class Node:
     )
     backup: LazyPart[BackupCommands] = LazyPart(
         lambda node: BackupCommands(node.command_deps, node.clock, may_write=not node.is_restricted)
+    )
+    outputs: LazyPart[OutputSet] = LazyPart(
+        lambda node: OutputSet(node.home, node.node_name, node.host_name, node.clock, node.entropy)
     )
     alert_search: LazyPart[AlertSearch] = LazyPart(lambda node: AlertSearch(node.link, node.home.logs))
     alert_stream: LazyPart[AlertStream] = LazyPart(lambda node: node.analysis.make_alert_stream(node.link))

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-SECTIONS = "global_ alerts cluster auth remotes ruleset labels rule_test responding internal".split()
+SECTIONS = "global_ alerts cluster auth remotes ruleset labels rule_test responding outputs internal".split()
 SHOWN_NAMES = {
     "global_": "global",
     "remotes": "remote",
@@ -29,7 +29,7 @@ SHOWN_NAMES = {
 }
 """Sections whose name in `etc/ossec.conf` differs from ours."""
 
-RELOADED = ("ruleset", "alerts", "responding")
+RELOADED = ("ruleset", "alerts", "responding", "outputs")
 """Sections that a reload applies; all others need a restart."""
 
 
@@ -57,6 +57,8 @@ class ConfigReload:
         reloaded = self._use_responses(loaded.config)
         if await node.analysis.ruleset_reloader.reload(loaded.config):
             reloaded.append("ruleset")
+        if await node.outputs.use(loaded.config.outputs):
+            reloaded.append("outputs")
         node.presence.change(config_digest=loaded.digest)
         return {
             "reloaded": reloaded,

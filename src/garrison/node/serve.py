@@ -126,6 +126,7 @@ async def _run_parts(node: Node, clock: Clock) -> None:
     if node.engine is not None:
         engine.vital(node.engine, "engine")
     engine.vital(node.link, "link")
+    await node.outputs.use(node.config.outputs)  # before the first alert, so that a new output misses none
     stores = _start_stores(node, data, clock)
     ports = [services.vital(node.control, "control")]
     await _until_known(node, clock)
@@ -156,6 +157,7 @@ def _start_stores(node: Node, level: _Level, clock: Clock) -> list[asyncio.Task[
     tasks = [
         level.vital(node.presence, "presence"),
         level.vital(node.analysis.outputs, "outputs"),
+        level.keep(node.outputs.run, "destinations"),
         level.keep(node.status_table.run, "status"),
         level.keep(node.registry.run, "registry"),
         level.keep(node.lease.run, "lease"),

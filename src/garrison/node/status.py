@@ -177,6 +177,7 @@ class NodeStatus:
             self._killed.problem(node.clock.monotonic()),
             *node.config_reload.problems(),
             *node.shared.problems(),
+            *node.outputs.problems(),
             *node.duties.problems(),
             *(f"{row['name']} is being restarted" for row in processes if row["pid"] is None),
             node.presence.refusal,

@@ -11,7 +11,8 @@ from hypothesis import strategies as st
 
 from garrison.api.http import query, query_match
 from garrison.api.http.errors import ApiError
-from garrison.api.http.query import AllClauses, AnyClause, FieldKind, Node, QueryClause
+from garrison.api.http.query import FieldKind
+from garrison.ground.query import AllClauses, AnyClause, QueryClause, QueryNode
 
 AT = datetime(2026, 3, 10, 12, tzinfo=UTC)
 FIELDS = {
@@ -135,15 +136,15 @@ values = st.text("abcXYZ 0123456789.-_'\"%$", min_size=1, max_size=8)
 leaves = st.builds(QueryClause, names, st.sampled_from(["=", "!=", "~"]), values)
 
 
-def _groups(inner: st.SearchStrategy[Node]) -> st.SearchStrategy[Node]:
+def _groups(inner: st.SearchStrategy[QueryNode]) -> st.SearchStrategy[QueryNode]:
     parts = st.lists(inner, min_size=2, max_size=3).map(tuple)
     return st.one_of(st.builds(AllClauses, parts), st.builds(AnyClause, parts))
 
 
-trees: st.SearchStrategy[Node] = st.recursive(leaves, _groups, max_leaves=8)
+trees: st.SearchStrategy[QueryNode] = st.recursive(leaves, _groups, max_leaves=8)
 
 
-def written(node: Node) -> str:
+def written(node: QueryNode) -> str:
     if isinstance(node, QueryClause):
         return f"{node.field}{node.op}{node.value}"
     sep = ";" if isinstance(node, AllClauses) else ","
@@ -153,7 +154,7 @@ def written(node: Node) -> str:
 
 
 @given(trees)
-def test_written_queries_are_read_back(node: Node) -> None:
+def test_written_queries_are_read_back(node: QueryNode) -> None:
     assert query.parse(written(node), is_database=True) == node
 
 
@@ -167,7 +168,7 @@ texts = st.recursive(
 )
 
 
-def plainly(node: Node, row: dict[str, Any]) -> bool:
+def plainly(node: QueryNode, row: dict[str, Any]) -> bool:
     """A minimal evaluator for queries."""
     if not isinstance(node, QueryClause):
         return (all if isinstance(node, AllClauses) else any)(plainly(part, row) for part in node.parts)
@@ -187,7 +188,7 @@ def plainly(node: Node, row: dict[str, Any]) -> bool:
 
 
 @given(texts, rows)
-def test_the_evaluator_agrees_with_a_plain_one(node: Node, row: dict[str, Any]) -> None:
+def test_the_evaluator_agrees_with_a_plain_one(node: QueryNode, row: dict[str, Any]) -> None:
     assert query_match.item_test(node, FIELDS, is_database=True, at=AT)(row.get) is plainly(node, row)
 
 

@@ -7,7 +7,8 @@ from datetime import UTC, datetime
 from garrison.api.http import formats, query
 from garrison.api.http.errors import failure
 from garrison.api.http.parameters import Parameter, Values
-from garrison.search.messages import AlertFilter, AndCondition, Clause, Condition, OrCondition
+from garrison.search.match import condition_from
+from garrison.search.messages import AlertFilter, Condition
 
 MOMENT = formats.form("moment", r"[0-9]{1,9}[smhdw]?|[0-9]{4}-[0-9]{2}-[0-9]{2}[0-9T:.+\-Z ]*", 40)
 TEXT = formats.form("text", r"[^\x00]+", 1024)
@@ -72,11 +73,4 @@ def moment_of(text: str, name: str, at: datetime) -> float:
 
 def condition_of(text: str) -> Condition | None:
     """The conditions of a query with parentheses; it may name any member of an alert."""
-    return _condition(query.parse(text, is_database=True)) if text else None
-
-
-def _condition(node: query.Node) -> Condition:
-    if isinstance(node, query.QueryClause):
-        return Clause(field=node.field, op=node.op, value=node.value)
-    parts = tuple(map(_condition, node.parts))
-    return AndCondition(parts=parts) if isinstance(node, query.AllClauses) else OrCondition(parts=parts)
+    return condition_from(query.parse(text, is_database=True)) if text else None

@@ -10,7 +10,8 @@ from typing import Any
 
 from garrison.api.http.errors import failure
 from garrison.api.http.formats import moment, version_of
-from garrison.api.http.query import AllClauses, FieldKind, Fields, Node, QueryClause
+from garrison.api.http.query import FieldKind, Fields
+from garrison.ground.query import AllClauses, QueryClause, QueryNode
 
 Test = Callable[[Any], bool]
 
@@ -28,7 +29,7 @@ def field_reader(field: str) -> Get:
 
 
 def item_test(
-    node: Node,
+    node: QueryNode,
     fields: Fields,
     *,
     is_database: bool,

@@ -82,6 +82,15 @@ def executable_check(text: str) -> str | None:
     )
 
 
+def file_name_check(text: str) -> str | None:
+    """Check a name that becomes the name of a file."""
+    return (
+        None
+        if _EXECUTABLE.fullmatch(text)
+        else "up to 100 letters, digits, '.', '_' or '-', without a folder"
+    )
+
+
 def regex_check(text: str) -> str | None:
     """Check the syntax of an OS_Regex."""
     depth = at = 0

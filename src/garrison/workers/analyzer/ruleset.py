@@ -89,5 +89,5 @@ class AnalyzerRuleset:
 
 
 def without_key(config: ManagerConfig) -> ManagerConfig:
-    """The configuration without the cluster's key, which an analyzer does not need."""
-    return replace(config, cluster=replace(config.cluster, key=""))
+    """The configuration without the cluster's key and the outputs with their secrets, which an analyzer does not need."""
+    return replace(config, cluster=replace(config.cluster, key=""), outputs=())

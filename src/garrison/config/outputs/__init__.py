@@ -1,0 +1,1 @@
+"""The sections of `ossec.conf` that send alerts to other systems. See docs/outputs.md."""

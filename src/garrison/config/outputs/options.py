@@ -1,0 +1,122 @@
+"""Reads the options that several kinds of outputs have: name, filter, TLS, addresses and secrets. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from urllib.parse import unquote, urlsplit
+
+from garrison.config.outputs.model import TIMEOUT_S, DestinationConfig, OutputConfig, OutputFilter, TlsConfig
+from garrison.config.sections.checks import file_name_check, is_host
+from garrison.config.sections.reading import Section, whole
+from garrison.config.settings import is_secret
+from garrison.config.xml import XmlElement
+from garrison.ground.query import QueryError, parse_query
+
+MIN_TOKEN_CHARS = 8
+"""Parts of a secret URL from this length on are masked alone, too. Half masks ordinary words; twice shows
+short tokens."""
+
+
+def output_of(
+    section: Section, kind: str, name: str, destination: DestinationConfig, wanted: OutputFilter
+) -> OutputConfig:
+    """Return the output of a section, and report its unknown options. `<output_name>` overrides `name`."""
+    config = OutputConfig(
+        name=section.text("output_name", plain_name(name), file_name_check),
+        kind=kind,
+        destination=destination,
+        filter=wanted,
+        timeout_s=section.interval("send_timeout", TIMEOUT_S, 1),
+        sends_past=section.choice("start_at", "end", ("beginning", "end")) == "beginning",
+        secrets=secrets_of(section.element.children),
+    )
+    section.finish()
+    return config
+
+
+def plain_name(text: str) -> str:
+    """Return `text` as a valid name, with room for a number at its end."""
+    return re.sub(r"[^A-Za-z0-9._-]+", "-", text)[:90]
+
+
+def require(section: Section, *names: str) -> None:
+    """Add an error for each option that is missing or empty."""
+    for name in names:
+        if not any(each.text or each.children for each in section.element.named(name)):
+            section.faults.add(section.element.line, f"<{section.element.name}> has no <{name}>", "add it")
+
+
+def read_filter(
+    section: Section, location: str = "location", *, group_is_pattern: bool = False
+) -> OutputFilter:
+    """Return the filter. The sections of 4.x differ in the name of `location` and in the form of `<group>`."""
+    group = section.text("group", "")
+    return OutputFilter(
+        min_level=section.number("level", 0, 0, 16),
+        rule_ids=_rule_ids(section),
+        group_names=frozenset() if group_is_pattern else frozenset(re.findall(r"[^,|\s]+", group)),
+        group_pattern=group if group_is_pattern else "",
+        location=section.text(location, ""),
+        query=section.text("query", "", _query_check),
+    )
+
+
+def _rule_ids(section: Section) -> frozenset[str]:
+    found: set[str] = set()
+    for element in section.each("rule_id"):
+        numbers = [whole(word) for word in re.findall(r"[^,\s]+", element.text)]
+        if None in numbers or not numbers:
+            section.wrong(element, "rule ids with commas between them")
+        found.update(map(str, numbers))
+    return frozenset(found)
+
+
+def _query_check(text: str) -> str | None:
+    try:
+        parse_query(text)
+    except QueryError as error:
+        return f"a query such as data.srcip=10.0.0.7 ({error})"
+    return None
+
+
+def read_tls(section: Section, name: str = "ssl") -> TlsConfig | None:
+    """Return the `<ssl>` block, which has the form of the stock `<indexer>`; None without one."""
+    if (block := section.only(name)) is None:
+        return None
+    authorities: tuple[str, ...] = ()
+    for each in block.sections("certificate_authorities"):
+        authorities += each.texts("ca")
+        each.finish()
+    config = TlsConfig(
+        authorities=authorities, certificate=block.text("certificate", ""), key=block.text("key", "")
+    )
+    if config.key:
+        require(block, "certificate")
+    block.finish()
+    return config
+
+
+def http_url(section: Section, element: XmlElement) -> str:
+    """Return the URL in `element`; an empty text after an error. The error never shows the URL."""
+    try:
+        parts = urlsplit(element.text)
+        is_valid = parts.scheme in ("http", "https") and is_host(parts.hostname or "") and parts.port != 0
+    except ValueError:
+        is_valid = False
+    if is_valid and "@" not in parts.netloc and re.fullmatch(r"[!-~]+", element.text):
+        return element.text
+    expected = (
+        "expected http:// or https://, a host, and no blanks; a login belongs in <username> and <password>"
+    )
+    section.faults.add(element.line, f"invalid value for element '{element.name}'", expected)
+    return ""
+
+
+def secrets_of(elements: Iterable[XmlElement]) -> frozenset[str]:
+    """Return the values of secret options, and the parts of them that a library or a script may print alone."""
+    found = {each.text for each in elements if each.text and is_secret(each.name)}
+    for url in [each for each in found if "://" in each]:
+        found.update(re.findall(rf"[^/?&=:@#]{{{MIN_TOKEN_CHARS},}}", url))
+        found.update(re.findall(r"://[^/:]*:([^/@]+)@", url))
+    return frozenset(found | set(map(unquote, found)))

@@ -1,0 +1,55 @@
+"""Collects the outputs of all sections, and gives each one a name of its own. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from itertools import count
+
+from garrison.config.outputs.kinds import read_output
+from garrison.config.outputs.model import OutputConfig
+from garrison.config.outputs.stock import read_integration, read_syslog_output
+from garrison.config.sections.reading import Section
+
+MAX_OUTPUTS = 200
+"""Half may refuse a site with many recipients; twice as many load the node more, because each reads all alerts."""
+
+_READERS: dict[str, Callable[[Section], OutputConfig | None]] = {
+    "integration": read_integration,
+    "syslog_output": read_syslog_output,
+    "output": read_output,
+}
+
+
+def read_outputs(take: Callable[[str], list[Section]]) -> tuple[OutputConfig, ...]:
+    """Return all outputs. `take` returns the sections of one name."""
+    found = [
+        (each, config) for name, read in _READERS.items() for each in take(name) if (config := read(each))
+    ]
+    for section, _ in found[MAX_OUTPUTS : MAX_OUTPUTS + 1]:
+        section.faults.add(
+            section.element.line, "the node has too many outputs", f"use at most {MAX_OUTPUTS}"
+        )
+    if found:
+        _check_json_alerts(take("global"))
+    return _named(found[:MAX_OUTPUTS])
+
+
+def _check_json_alerts(globals_: Sequence[Section]) -> None:
+    settings = [(each, element) for each in globals_ if (element := each.last("jsonout_output")) is not None]
+    for section, element in settings[-1:]:
+        if element.text == "no":
+            section.wrong(element, "'yes', because the outputs read alerts.json")
+
+
+def _named(found: Sequence[tuple[Section, OutputConfig]]) -> tuple[OutputConfig, ...]:
+    """Return the outputs with numbers behind repeated default names. A repeated `<output_name>` is an error."""
+    outputs: dict[str, OutputConfig] = {}
+    for section, config in sorted(found, key=lambda each: not each[0].element.named("output_name")):
+        name = config.name
+        if name in outputs:
+            for element in section.element.named("output_name"):
+                section.wrong(element, "a name that no other output has")
+            name = next(each for number in count(2) if (each := f"{config.name}-{number}") not in outputs)
+        outputs[name] = replace(config, name=name)
+    return tuple(outputs.values())

@@ -1,0 +1,127 @@
+"""One alert on its way to a destination, and the filter of an output. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+import orjson
+
+from garrison.alerts.json_text import encode_json
+from garrison.analysis.patterns.osmatch import compile_match
+from garrison.config.outputs.model import OutputFilter
+from garrison.ground.query import parse_query
+from garrison.search.lines import alert_of
+from garrison.search.match import agent_of, condition_from, level_of, matcher
+from garrison.search.messages import AlertFilter
+from garrison.search.values import texts_of
+
+_COMPLIANCE = ("pci_dss", "cis", "gdpr", "gpg13", "hipaa", "nist_800_53", "tsc")
+TEST_OFFSET = -1
+
+
+@dataclass(slots=True)
+class OutgoingAlert:
+    """An alert. Its texts come from logs, so a destination must escape them."""
+
+    id: str
+    """Unique in the cluster, and the same for each try, so that a receiver can drop repeats."""
+    offset: int
+    """The first byte in its alert file; TEST_OFFSET for a test alert."""
+    at: datetime
+    """The alert's time, in the zone of the node."""
+    fields: dict[str, Any]
+    """The object of alerts.json."""
+    line: bytes
+    """The JSON text to send: valid UTF-8, without repeated keys and without a newline."""
+
+    def text(self, path: str) -> str:
+        """Return the member at `a.b` as text, a list with commas; an empty text if there is none."""
+        return ",".join(texts_of(self.fields, path))
+
+    @property
+    def level(self) -> int:
+        """The rule's level, from 0 to 16."""
+        return level_of(self.fields)
+
+    @property
+    def groups(self) -> list[str]:
+        """The groups as the rule names them, with those for compliance."""
+        more = [f"{name}_{each}" for name in _COMPLIANCE for each in texts_of(self.fields, f"rule.{name}")]
+        return texts_of(self.fields, "rule.groups") + more
+
+    @property
+    def host(self) -> str:
+        """The sender as in alerts.log: `(web01) 10.0.0.5` for an agent, else a host name."""
+        if agent_of(self.fields) == "000":
+            return self.text("predecoder.hostname") or self.text("manager.name")
+        return f"({self.text('agent.name')}) {self.text('agent.ip') or 'any'}"
+
+    @property
+    def origin(self) -> str:
+        """Sender and log as in alerts.log: `(web01) 10.0.0.5->/var/log/auth.log`."""
+        return f"{self.host}->{self.text('location')}"
+
+
+def decode_alert(line: bytes, identity: str, offset: int) -> OutgoingAlert | None:
+    """Return the alert of a line, with U+FFFD for invalid bytes; None if the line is no alert."""
+    try:
+        try:
+            fields = orjson.loads(line)
+            text = orjson.dumps(fields)
+        except (ValueError, TypeError):
+            fields = alert_of(line.decode("utf-8", "replace").encode())
+            fields = orjson.loads(encode_json(fields).decode("utf-8", "replace"))
+            text = orjson.dumps(fields)
+        return OutgoingAlert(identity, offset, datetime.fromisoformat(fields["timestamp"]), fields, text)
+    except (ValueError, TypeError, KeyError):
+        return None
+
+
+def trial_alert(output: str, node_name: str, host_name: str, at: datetime) -> OutgoingAlert:
+    """Return the alert of `garrison outputs test`; `at` is in the zone of the node."""
+    fields = {
+        "timestamp": f"{at:%Y-%m-%dT%H:%M:%S}.{at.microsecond // 1000:03d}{at:%z}",
+        "rule": {"level": 3, "description": "Test alert of Garrison.", "id": "0", "groups": ["output_test"]},
+        "agent": {"id": "000", "name": host_name},
+        "manager": {"name": host_name},
+        "id": f"{int(at.timestamp())}.0",
+        "full_log": f"This is a test of the output {output} on the node {node_name}.",
+        "decoder": {},
+        "location": "garrison-outputs",
+    }
+    identity = f"{node_name}-test-{at:%Y%m%d%H%M%S%f}"
+    return OutgoingAlert(identity, TEST_OFFSET, at, fields, orjson.dumps(fields))
+
+
+AlertTest = Callable[[OutgoingAlert], bool]
+
+
+def filter_tests(wanted: OutputFilter) -> list[AlertTest]:
+    """Return the tests that an alert must pass, the cheap ones first."""
+    tests: list[AlertTest] = []
+    if wanted.min_level:
+        tests.append(lambda alert: alert.level >= wanted.min_level)
+    if wanted.needs_mail_flag:
+        tests.append(lambda alert: alert.text("rule.mail") == "true")
+    if wanted.rule_ids:
+        tests.append(lambda alert: alert.text("rule.id") in wanted.rule_ids)
+    if wanted.group_names:
+        tests.append(lambda alert: not wanted.group_names.isdisjoint(alert.groups))
+    if wanted.group_pattern:
+        tests.append(_any_of(wanted.group_pattern, lambda alert: [*(g := alert.groups), ",".join(g) + ","]))
+    if wanted.location:
+        tests.append(_any_of(wanted.location, lambda alert: [alert.text("location"), alert.origin]))
+    if wanted.query:
+        matches = matcher(AlertFilter(since=0, until=0, where=condition_from(parse_query(wanted.query))))
+        tests.append(lambda alert: matches(alert.fields, ""))
+    return tests
+
+
+def _any_of(pattern: str, spellings: Callable[[OutgoingAlert], list[str]]) -> AlertTest:
+    """Return a test for an OS_Match on any of several texts. With `!` in front, none of them may match."""
+    match = compile_match(pattern.encode())
+    combine = all if match.is_negated else any
+    return lambda alert: combine(match.test(text.encode()) for text in spellings(alert))

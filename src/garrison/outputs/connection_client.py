@@ -1,0 +1,109 @@
+"""Calls a destination within its time limit, and turns each failure into a reason without secrets."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import ssl
+import traceback
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+
+from garrison.ground.errors import GarrisonError
+from garrison.outputs.alert import OutgoingAlert
+from garrison.outputs.destination import (
+    BatchReceipt,
+    BatchRefused,
+    Destination,
+    DestinationAway,
+    OutputContext,
+)
+from garrison.outputs.status import safe_reason
+
+log = logging.getLogger(__name__)
+
+CLOSE_TIMEOUT_S = 2.0
+"""Half cuts more connections without a goodbye; twice delays the end of a node whose destination hangs."""
+
+MakeDestination = Callable[[OutputContext], Destination]
+
+
+class DestinationConnection:
+    """Makes and starts the destination when it is needed. Methods raise only `DestinationAway` and `BatchRefused`."""
+
+    def __init__(self, context: OutputContext, make: MakeDestination) -> None:
+        self._context = context
+        self._make = make
+        self._destination: Destination | None = None
+        self._is_started = False
+
+    async def destination(self) -> Destination:
+        """Return the destination. A thread makes it, because the import of its library would hold up the node."""
+        if self._destination is None:
+            with self._explained():
+                self._destination = await asyncio.to_thread(self._make, self._context)
+        return self._destination
+
+    async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
+        """Return the destination's receipt for one try."""
+        destination = await self.destination()
+        with self._explained(destination.timeout_error):
+            async with asyncio.timeout(self._context.config.timeout_s):
+                if not self._is_started:
+                    self._is_started = True
+                    await destination.start()
+                receipt = await destination.send(batch)
+            assert 0 < receipt.done <= len(batch) and all(index < receipt.done for index in receipt.refused)
+        return BatchReceipt(receipt.done, {index: self._safe(why) for index, why in receipt.refused.items()})
+
+    async def close(self) -> None:
+        """Close the destination; the next `send` starts it again."""
+        if self._destination is not None and self._is_started:
+            self._is_started = False
+            try:
+                with self._explained():
+                    async with asyncio.timeout(CLOSE_TIMEOUT_S):
+                        await self._destination.close()
+            except DestinationAway as error:
+                log.debug("Output '%s' was not closed in order: %s", self._context.config.name, error)
+
+    def _safe(self, text: str) -> str:
+        return safe_reason(text, self._context.config.secrets)
+
+    @contextmanager
+    def _explained(self, timeout_error: type[GarrisonError] = DestinationAway) -> Iterator[None]:
+        try:
+            yield
+        except BatchRefused as error:
+            raise BatchRefused(self._safe(str(error))) from None
+        except DestinationAway as error:
+            raise DestinationAway(self._safe(str(error)), error.retry_after_s) from None
+        except TimeoutError:
+            raise timeout_error(f"no answer within {self._context.config.timeout_s:g} s") from None
+        except (OSError, GarrisonError) as error:
+            raise DestinationAway(self._safe(failure_text(error))) from None
+        except Exception as error:  # noqa: BLE001 - the usual traceback would show a library's text with its secrets
+            frame = traceback.extract_tb(error.__traceback__)[-1]
+            place = f"{type(error).__name__} in {frame.filename}:{frame.lineno}"
+            raise DestinationAway(self._safe(f"{place}: {error}")) from None
+
+
+def failure_text(error: BaseException) -> str:
+    """Return the reason of a failure in the words of the system, also if a library wrapped it."""
+    cause: BaseException | None = error
+    while cause is not None and not isinstance(cause, GarrisonError):
+        if isinstance(cause, OSError) and cause.errno:
+            error = cause
+            break
+        cause = (
+            cause.exceptions[0]
+            if isinstance(cause, BaseExceptionGroup)
+            else cause.__cause__ or cause.__context__
+        )
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return f"the server's certificate is not trusted: {error.verify_message}"
+    if isinstance(error, OSError) and not isinstance(error, ssl.SSLError) and error.errno:
+        reason = os.strerror(error.errno) if error.errno > 0 else str(error.strerror)
+        return f"{error.filename}: {reason}" if error.filename else reason
+    return str(error) or type(error).__name__

@@ -1,0 +1,78 @@
+"""HTTP requests of destinations. Answers are bounded and never unpacked, and redirects are never followed."""
+
+from __future__ import annotations
+
+import ssl
+from base64 import b64encode
+from collections.abc import Mapping
+from dataclasses import dataclass
+from http.client import responses
+
+import httpx
+
+from garrison.config.sections.reading import whole
+from garrison.ground import version
+from garrison.outputs.connection_client import failure_text
+from garrison.outputs.destination import DestinationAway
+
+MAX_ANSWER_BYTES = 4 << 20
+"""The rest of an answer is not read. Half may cut the errors of a whole batch; twice takes more memory."""
+
+MAX_RETRY_AFTER_S = 300
+"""Half returns earlier than some receivers ask; twice lets a wrong header stop an output for longer."""
+
+
+@dataclass(frozen=True, slots=True)
+class DestinationAnswer:
+    """The status of an answer and the beginning of its body."""
+
+    status: int
+    body: bytes
+    retry_after_s: int
+
+    @property
+    def reason(self) -> str:
+        """The status in words. It has no text of the receiver, which may repeat secrets."""
+        hint = (
+            "; redirects are not followed, so configure the final address" if self.status // 100 == 3 else ""
+        )
+        return f"HTTP {self.status} {responses.get(self.status, '')}".strip() + hint
+
+
+def basic_login(username: str, password: str) -> str:
+    """Return the value of `Authorization`; an empty text without a user."""
+    return "Basic " + b64encode(f"{username}:{password}".encode()).decode() if username else ""
+
+
+class HttpSender:
+    """Keeps connections open. It uses the transport of httpx alone, because the client logs each URL."""
+
+    def __init__(self, tls: ssl.SSLContext, authorization: str) -> None:
+        self._transport = httpx.AsyncHTTPTransport(verify=tls)
+        self._headers = {"User-Agent": f"garrison/{version.GARRISON}", "Content-Type": "application/json"}
+        if authorization:
+            self._headers["Authorization"] = " ".join(authorization.split())
+
+    async def request(
+        self, method: str, url: str, body: bytes = b"", headers: Mapping[str, str] | None = None
+    ) -> DestinationAnswer:
+        """Return the answer, whatever its status. Raises `DestinationAway`; the caller limits the time."""
+        request = httpx.Request(method, url, content=body, headers={**self._headers, **(headers or {})})
+        received = bytearray()
+        try:
+            response = await self._transport.handle_async_request(request)
+            try:
+                async for piece in response.aiter_raw():
+                    received += piece
+                    if len(received) > MAX_ANSWER_BYTES:
+                        break
+            finally:
+                await response.aclose()
+        except httpx.TransportError as error:
+            raise DestinationAway(failure_text(error)) from None
+        wait_s = whole(response.headers.get("Retry-After", "")) or 0
+        return DestinationAnswer(response.status_code, bytes(received), min(wait_s, MAX_RETRY_AFTER_S))
+
+    async def close(self) -> None:
+        """Close all connections."""
+        await self._transport.aclose()

@@ -1,0 +1,96 @@
+"""Runs a program of the site: without a shell, with bounded output, and in a process group that ends with a timeout."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+import stat
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from subprocess import DEVNULL, PIPE, STDOUT
+from typing import IO
+
+from garrison.ground.processes import exit_text
+from garrison.outputs.destination import DestinationAway
+
+MAX_OUTPUT_BYTES = 16 << 20
+"""A program that prints more is killed. Half may hit one that prints for debugging; twice costs the node more time."""
+
+KEPT_OUTPUT_BYTES = 8192
+"""The end of the output that is searched for its last line. Half drops more long lines; twice adds nothing."""
+
+
+@dataclass(frozen=True, slots=True)
+class ProgramResult:
+    """The exit status, negative for a signal, and a description with the last line of the output."""
+
+    status: int
+    reason: str
+
+
+class _ProgramOutput(asyncio.SubprocessProtocol):
+    def __init__(self) -> None:
+        self.is_over = asyncio.Event()
+        self.has_exited = asyncio.Event()
+        self.size_bytes = 0
+        self._tail = b"\n"
+
+    def pipe_data_received(self, fd: int, data: bytes) -> None:
+        self.size_bytes += len(data)
+        self._tail = (self._tail + data)[-KEPT_OUTPUT_BYTES:]
+        if self.size_bytes > MAX_OUTPUT_BYTES:
+            self.is_over.set()
+
+    def process_exited(self) -> None:
+        self.has_exited.set()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self.is_over.set()
+
+    def last_line(self) -> str:
+        """Return the last line if it is whole, because a part of a secret would not be masked."""
+        _, newline, line = self._tail.rstrip().rpartition(b"\n")
+        return line.decode("utf-8", "replace") if newline else ""
+
+
+async def run_program(
+    path: Path, arguments: Sequence[str], folder: Path, stdin: IO[bytes] | int = DEVNULL
+) -> ProgramResult:
+    """Return the result after the program has ended and closed its output. Cancellation kills it and its children.
+
+    Raises `DestinationAway` if the program cannot be started.
+    """
+    try:
+        if path.stat().st_mode & stat.S_IWOTH:
+            raise DestinationAway(f"every user may change {path}: run chmod o-w on it")
+        if not os.access(path, os.X_OK):
+            raise DestinationAway(f"{path} is not executable: run chmod +x on it")
+        transport, output = await asyncio.get_running_loop().subprocess_exec(
+            _ProgramOutput,
+            path,
+            *arguments,
+            stdin=stdin,
+            stdout=PIPE,
+            stderr=STDOUT,
+            cwd=folder,
+            start_new_session=True,
+        )
+    except OSError as error:
+        raise DestinationAway(f"cannot start {path}: {error.strerror}") from error
+    status = None
+    try:
+        await output.is_over.wait()
+        if output.size_bytes <= MAX_OUTPUT_BYTES:
+            status = transport.get_returncode()
+    finally:
+        if status is None:
+            with suppress(ProcessLookupError):
+                os.killpg(transport.get_pid(), signal.SIGKILL)
+            await output.has_exited.wait()
+        transport.close()
+    if status is None:
+        return ProgramResult(-signal.SIGKILL, f"{path.name} printed more than {MAX_OUTPUT_BYTES >> 20} MiB")
+    return ProgramResult(status, f"{path.name} {exit_text(status)}: {output.last_line()}".removesuffix(": "))

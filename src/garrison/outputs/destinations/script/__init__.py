@@ -1,0 +1,1 @@
+"""`<integration>`: a script of the site gets each alert."""

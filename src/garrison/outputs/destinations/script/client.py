@@ -1,0 +1,88 @@
+"""Calls an integration script once for each alert, in the home folder.
+
+    integrations/NAME  ALERT_FILE  API_KEY  HOOK_URL  ""  OPTIONS_FILE  TIMEOUT  RETRIES
+
+Options that are not set are empty arguments. Source: src/os_integrator/integrator.c of Wazuh 4.14.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from garrison.config.outputs.stock import ScriptConfig
+from garrison.outputs.alert import OutgoingAlert
+from garrison.outputs.destination import (
+    BatchReceipt,
+    BatchRefused,
+    Destination,
+    DestinationAway,
+    OutputContext,
+)
+from garrison.outputs.destinations.program_client import run_program
+
+_TRY_AGAIN = (os.EX_TEMPFAIL, 126, 127)  # a shell ends with 126 or 127 when it cannot start a command
+_SHELL_SIGNS = re.compile(r"""['`"!$]|[^ -z]""")
+
+
+def shell_variables(alert: OutgoingAlert, max_log: int) -> bytes:
+    """Return the alert file without `<alert_format>json`. Scripts read it as shell text, so every value is cleaned."""
+    log = alert.text("full_log")
+    values = {
+        "alertdate": alert.text("timestamp"),
+        "alertlocation": alert.text("location"),
+        "ruleid": alert.text("rule.id"),
+        "alertlevel": str(alert.level),
+        "ruledescription": alert.text("rule.description"),
+        "alertlog": log if len(log) < max_log else log[: max_log - 3] + "...",
+        "srcip": alert.text("data.srcip"),
+    }
+    lines = "\n".join(f"{name}='{_SHELL_SIGNS.sub(' ', value)}'" for name, value in values.items())
+    return lines.replace("\\", "/").replace(";", ",").encode()
+
+
+class ScriptDestination(Destination):
+    """A script that failed may have done its work, so it gets the alert again only if it asks for that."""
+
+    max_batch = 1
+    timeout_error = BatchRefused
+
+    def __init__(self, config: ScriptConfig, context: OutputContext) -> None:
+        self._config = config
+        self._home = context.home.root.absolute()
+
+    async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
+        with TemporaryDirectory(prefix="garrison-integration-") as folder:
+            arguments = self._write_files(batch[0], Path(folder))
+            result = await run_program(self._home / self._config.target, arguments, self._home)
+        if result.status in _TRY_AGAIN:
+            raise DestinationAway(result.reason)
+        if result.status:
+            raise BatchRefused(result.reason)
+        return BatchReceipt(1)
+
+    def _write_files(self, alert: OutgoingAlert, folder: Path) -> list[str]:
+        """Return the script's arguments."""
+        config = self._config
+        alert_file, options_file = folder / f"{config.name}.alert", folder / f"{config.name}.options"
+        alert_file.write_bytes(
+            alert.line + b"\n" if config.is_json else shell_variables(alert, config.max_log)
+        )
+        if config.options:
+            options_file.write_text(config.options + "\n", "utf-8")
+        options = options_file if config.options else ""
+        return [
+            str(each)
+            for each in (
+                alert_file,
+                config.api_key,
+                config.hook_url,
+                "",
+                options,
+                config.timeout_s,
+                config.retries,
+            )
+        ]

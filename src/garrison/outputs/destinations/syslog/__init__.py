@@ -1,0 +1,1 @@
+"""`<syslog_output>`: alerts as syslog messages."""

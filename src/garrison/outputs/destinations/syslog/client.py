@@ -1,0 +1,119 @@
+"""Sends syslog messages: as datagrams, as lines over TCP (RFC 6587), or with their length over TLS (RFC 5425).
+
+Syslog has no acknowledgement. A batch counts as delivered when the server's host has acknowledged its bytes (TCP, TLS),
+or has not reported a closed port (UDP).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import fcntl
+import os
+import socket
+import termios
+from collections.abc import Sequence
+from contextlib import suppress
+
+from garrison.config.outputs.stock import SyslogOutputConfig
+from garrison.outputs.alert import OutgoingAlert
+from garrison.outputs.destination import BatchReceipt, Destination, DestinationAway, OutputContext
+from garrison.outputs.destinations.syslog.formats import syslog_message
+from garrison.outputs.destinations.tls_load import load_client_tls
+
+ACCEPT_S = 0.2
+"""Time for a server to close a new connection that it does not want. Half misses distant ones; twice delays the start."""
+
+CHECK_S = 0.01
+"""Pause before the socket is checked. Half sends datagrams faster than small servers read; twice halves the rate."""
+
+
+def _host_of(config: SyslogOutputConfig, context: OutputContext) -> str:
+    return context.host_name if config.use_fqdn else context.host_name.partition(".")[0]
+
+
+class SyslogDatagrams(Destination):
+    """UDP. The small batch fits into the default receive buffer of Linux."""
+
+    max_batch = 50
+
+    def __init__(self, config: SyslogOutputConfig, context: OutputContext) -> None:
+        self._config = config
+        self._host = _host_of(config, context)
+        self._socket: socket.socket | None = None
+
+    async def start(self) -> None:
+        found = await asyncio.get_running_loop().getaddrinfo(
+            self._config.server, self._config.port, type=socket.SOCK_DGRAM
+        )
+        family, *_, address = min(found, key=lambda each: each[0])  # IPv4 first, as in 4.x
+        self._socket = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+        self._socket.connect(address)
+
+    async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
+        assert self._socket is not None
+        loop, refused = asyncio.get_running_loop(), {}
+        for index, alert in enumerate(batch):
+            try:
+                await loop.sock_sendall(self._socket, syslog_message(alert, self._config.format, self._host))
+            except OSError as error:
+                if error.errno != errno.EMSGSIZE:
+                    raise
+                refused[index] = "the alert does not fit into a datagram; use <protocol>tcp</protocol>"
+        await asyncio.sleep(CHECK_S)
+        if number := self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            raise DestinationAway(os.strerror(number))
+        return BatchReceipt(len(batch), refused)
+
+    async def close(self) -> None:
+        if self._socket is not None:
+            self._socket.close()
+
+
+class SyslogStream(Destination):
+    """TCP and TLS."""
+
+    def __init__(self, config: SyslogOutputConfig, context: OutputContext) -> None:
+        self._config = config
+        self._home = context.home.root
+        self._host = _host_of(config, context)
+        self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
+
+    async def start(self) -> None:
+        config = self._config
+        tls = await load_client_tls(config.tls, self._home) if config.protocol == "tls" else None
+        self._streams = await asyncio.open_connection(config.server, config.port, ssl=tls)
+        await _expect_silence(self._streams[0], ACCEPT_S)
+
+    async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
+        assert self._streams is not None
+        if self._streams[0].at_eof() or self._streams[1].is_closing():  # servers close idle connections
+            await self.close()
+            await self.start()
+        reader, writer = self._streams
+        messages = [syslog_message(alert, self._config.format, self._host) for alert in batch]
+        is_counted = self._config.protocol == "tls"
+        writer.write(
+            b"".join(b"%d %b" % (len(each), each) if is_counted else each + b"\n" for each in messages)
+        )
+        empty_checks = 0
+        while empty_checks < 2:  # after one check, the loop may still hold bytes for the socket
+            await _expect_silence(reader, CHECK_S)
+            queued = fcntl.ioctl(writer.get_extra_info("socket").fileno(), termios.TIOCOUTQ, bytes(4))
+            empty_checks = 0 if any(queued) or writer.transport.get_write_buffer_size() else empty_checks + 1
+        return BatchReceipt(len(batch))
+
+    async def close(self) -> None:
+        if self._streams is not None:
+            self._streams[1].close()
+            self._streams[1].transport.abort()
+            self._streams = None
+
+
+async def _expect_silence(reader: asyncio.StreamReader, seconds: float) -> None:
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            data = await reader.read(1)
+        raise DestinationAway(
+            "the server answers, so it is no syslog server" if data else "the server closed the connection"
+        )

@@ -1,0 +1,118 @@
+"""Runs all outputs of a node, each in a task of its own, so that a slow destination delays no other."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+
+from garrison.config.home import Home
+from garrison.config.outputs.model import OutputConfig
+from garrison.ground.clock import Clock
+from garrison.ground.entropy import Entropy
+from garrison.ground.errors import Refused, StoreError
+from garrison.ground.log import printable
+from garrison.ground.tasks import Stop, keep_running, start
+from garrison.outputs.alert import trial_alert
+from garrison.outputs.catalog import make_destination
+from garrison.outputs.connection_client import DestinationConnection
+from garrison.outputs.delivery_serve import OutputDelivery
+from garrison.outputs.destination import BatchRefused, DestinationAway, OutputContext
+from garrison.outputs.status import OutputStatus
+
+END_TIMEOUT_S = 3.0
+"""Time for a batch that is under way when its output ends. Half repeats more batches; twice delays a restart."""
+
+TEST_TIMEOUT_S = 15.0
+"""Half fails the test of a slow destination; twice is longer than a caller of the API waits."""
+
+
+@dataclass(frozen=True, slots=True)
+class _RunningOutput:
+    delivery: OutputDelivery
+    stop: Stop
+    task: asyncio.Task[None]
+
+
+class OutputSet:
+    """The outputs of one node. Without outputs it has no timer and opens no file."""
+
+    def __init__(self, home: Home, node_name: str, host_name: str, clock: Clock, entropy: Entropy) -> None:
+        self._context = partial(
+            OutputContext, home=home, node_name=node_name, host_name=host_name, clock=clock
+        )
+        self._clock = clock
+        self._entropy = entropy
+        self._running: dict[OutputConfig, _RunningOutput] = {}
+        self._changing = asyncio.Lock()
+
+    async def use(self, configs: Sequence[OutputConfig]) -> bool:
+        """Run exactly these outputs; True if that is a change. A changed output continues at the cursor of its name."""
+        async with self._changing:
+            ended = [self._running.pop(each) for each in list(self._running) if each not in configs]
+            await _end(ended)
+            added = [each for each in configs if each not in self._running]
+            for config in added:
+                delivery = OutputDelivery(self._context(config=config), make_destination, self._entropy)
+                with suppress(StoreError):  # its first step tries again, and reports the error
+                    await delivery.open()
+                stop, name = Stop(), f"output {config.name}"
+                task = start(keep_running(self._clock, delivery.run, stop, name=name), name=name)
+                self._running[config] = _RunningOutput(delivery, stop, task)
+            return bool(ended or added)
+
+    async def run(self, stop: Stop) -> None:
+        """End all outputs after `stop`."""
+        try:
+            await stop.wait()
+        finally:
+            await self.use(())
+
+    def statuses(self) -> tuple[OutputStatus, ...]:
+        """Return the status of each output, by name."""
+        found = (each.delivery.status() for each in self._running.values())
+        return tuple(sorted(found, key=lambda status: status.name))
+
+    def problems(self) -> list[str]:
+        """Return one text for each output that needs an operator."""
+        return [
+            f"its output '{each.name}' has a problem: {each.problem}"
+            for each in self.statuses()
+            if each.problem
+        ]
+
+    async def test(self, name: str) -> None:
+        """Send a test alert past the filter and the waiting alerts.
+
+        Raises `Refused` unless the destination accepts it.
+        """
+        configs = {each.name: each for each in self._running}
+        if name not in configs:
+            known = ", ".join(sorted(configs)) or "none"
+            raise Refused(f"this node has no output '{printable(name, 80)}'; it has {known}")
+        context = self._context(config=configs[name])
+        alert = trial_alert(name, context.node_name, context.host_name, self._clock.now().astimezone())
+        connection = DestinationConnection(context, make_destination)
+        try:
+            async with asyncio.timeout(TEST_TIMEOUT_S):
+                failure = (await connection.send([alert])).refused.get(0)
+        except (DestinationAway, BatchRefused) as error:
+            failure = str(error)
+        except TimeoutError:
+            failure = f"no answer within {TEST_TIMEOUT_S:g} s"
+        finally:
+            await connection.close()
+        if failure is not None:
+            raise Refused(f"output '{name}' did not deliver the test alert: {failure}")
+
+
+async def _end(outputs: Sequence[_RunningOutput]) -> None:
+    for output in outputs:
+        output.stop.set()
+    if tasks := [output.task for output in outputs]:
+        _, late = await asyncio.wait(tasks, timeout=END_TIMEOUT_S)
+        for task in late:
+            task.cancel()
+        await asyncio.wait(tasks)

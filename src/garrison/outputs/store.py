@@ -1,0 +1,82 @@
+"""The files of one output. Blocking; runs in a thread. All methods raise `StoreError`.
+
+queue/outputs/NAME/cursor.json         the place before the first alert that is not delivered
+logs/outputs/NAME.dead.json            dead letters: {"timestamp":…,"id":…,"reason":…,"alert":{…}}
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+from collections.abc import Sequence
+from datetime import date, datetime
+from typing import Any
+
+import msgspec
+
+from garrison.alerts.store import FOLDER_MODE, SystemDisk
+from garrison.ground.errors import StoreError
+from garrison.ground.files import make_folder, write_atomic
+from garrison.outputs.cursor import OutputCursor
+from garrison.outputs.destination import OutputContext
+from garrison.outputs.follow_load import FollowedFiles
+
+log = logging.getLogger(__name__)
+
+MAX_DEAD_BYTES = 64 << 20
+"""A larger file of dead letters replaces the one before it. Half forgets reasons sooner; twice lets a destination that
+refuses everything take more of the disk."""
+
+
+class DeadLetter(msgspec.Struct, frozen=True):
+    """An alert that the destination refused for good. `alert` is a text for a damaged line."""
+
+    timestamp: datetime
+    id: str
+    reason: str
+    alert: dict[str, Any] | str
+
+
+class OutputStore:
+    """The cursor and the dead letters of one output, and the alert files that it reads."""
+
+    def __init__(self, context: OutputContext) -> None:
+        self._context = context
+        self._path = context.folder / "cursor.json"
+        self.dead_letters = context.home.dead_letters / f"{context.config.name}.dead.json"
+        self.files = FollowedFiles(context.home.logs)
+
+    def load(self) -> OutputCursor:
+        """Return the saved cursor; for a new output, the place that `<start_at>` names."""
+        try:
+            return msgspec.json.decode(self._path.read_bytes(), type=OutputCursor)
+        except FileNotFoundError:
+            today = self._context.clock.now().astimezone().date()
+            return OutputCursor(date.min) if self._context.config.sends_past else self.files.end(today)
+        except ValueError:
+            day = date.fromtimestamp(self._path.stat().st_mtime)
+            log.error("%s is damaged; the output sends all alerts since %s again", self._path, day)
+            return OutputCursor(day)
+        except OSError as error:
+            raise StoreError(str(self._path), error.strerror or str(error)) from error
+
+    def save(self, cursor: OutputCursor, *, durable: bool) -> None:
+        """Replace the cursor. Without `durable`, a power failure may bring an older one back, which repeats alerts."""
+        make_folder(self._path.parent, FOLDER_MODE)
+        write_atomic(self._path, msgspec.json.encode(cursor), durable=durable)
+
+    def add_dead_letters(self, letters: Sequence[DeadLetter]) -> None:
+        """Append the letters, and sync them to the disk."""
+        path = self.dead_letters
+        make_folder(path.parent, FOLDER_MODE)
+        try:
+            if path.exists() and path.stat().st_size > MAX_DEAD_BYTES:
+                path.replace(f"{path}.1")
+            with os.fdopen(SystemDisk().open(path), "ab") as file:
+                if file.tell() and os.pread(file.fileno(), 1, file.tell() - 1) != b"\n":
+                    file.write(b"\n")  # a full disk cut the last letter
+                file.write(msgspec.json.Encoder().encode_lines(letters))
+                file.flush()
+                os.fdatasync(file.fileno())
+        except OSError as error:
+            raise StoreError(str(path), error.strerror or str(error)) from error

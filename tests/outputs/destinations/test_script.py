@@ -1,0 +1,71 @@
+"""Integration scripts as real processes."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.outputs.lab import OutputLab, alert
+from tests.outputs.peers import wait
+
+
+def scripted(root: Path, text: str, options: str = "", **changes: Any) -> OutputLab:
+    (root / "integrations").mkdir()
+    (root / "integrations/custom-a").write_text(f"#!/bin/sh\n{text}\n")
+    (root / "integrations/custom-a").chmod(0o750)
+    return OutputLab(
+        root,
+        f"<integration><name>custom-a</name><api_key>k $(id)</api_key>{options}</integration>",
+        **changes,
+    )
+
+
+def test_a_script_gets_the_arguments_and_files_of_4x(tmp_path: Path) -> None:
+    options = '<alert_format>json</alert_format><options>{"a": 1}</options>'
+    with scripted(tmp_path, '{ printf "%s\\n" "$@"; cat "$5" "$1"; } >seen', options) as lab:
+        assert lab.deliver(alert(1)).delivered == 1
+    file, *arguments, line = (tmp_path / "seen").read_text().splitlines()
+    assert arguments == ["k $(id)", "", "", file.replace(".alert", ".options"), "10", "3", '{"a": 1}']
+    assert json.loads(line) == alert(1) and not Path(file).parent.exists()
+
+
+def test_no_value_of_the_plain_file_is_shell_text(tmp_path: Path) -> None:
+    with scripted(
+        tmp_path, '. "$1"; echo "$ruledescription|$alertlocation|$alertlevel|$alertlog" >seen'
+    ) as lab:
+        lab.deliver(alert(1, title="it's $5", location="C:\\a;'b\n", full_log="x" * 500))
+    assert (tmp_path / "seen").read_text() == f"it s  5|C:/a, b |5|{'x' * 162}...\n"
+
+
+@pytest.mark.parametrize(
+    ("text", "refused", "problem"),
+    [
+        ('echo first; echo "bad key $2" >&2; exit 3', 1, "custom-a ended with status 3: bad key *****"),
+        ("head -c 1000000000 /dev/zero", 1, "printed more than 16 MiB"),
+        ("exit 75", 0, "ended with status 75"),
+        ("framework/python3", 0, "ended with status 127"),
+    ],
+)
+def test_a_script_that_fails(tmp_path: Path, text: str, refused: int, problem: str) -> None:
+    with scripted(tmp_path, text) as lab:
+        status = lab.deliver(alert(1))
+    assert (status.delivered, status.refused) == (0, refused) and problem in status.problem
+
+
+def test_a_script_that_hangs_is_killed_with_its_children(tmp_path: Path) -> None:
+    with scripted(tmp_path, "sleep 500 & echo $! >child; wait", timeout_s=1.5) as lab:
+        lab.deliver(alert(1))
+        assert [each["reason"] for each in lab.dead_letters()] == ["no answer within 1.5 s"]
+    wait(lambda: not Path(f"/proc/{int((tmp_path / 'child').read_text())}/cwd").exists())
+
+
+@pytest.mark.parametrize(("mode", "remedy"), [(0o640, "chmod +x"), (0o777, "chmod o-w")])
+def test_alerts_wait_for_a_script_with_wrong_rights(tmp_path: Path, mode: int, remedy: str) -> None:
+    with scripted(tmp_path, "") as lab:
+        (tmp_path / "integrations/custom-a").chmod(mode)
+        assert remedy in lab.deliver(alert(1)).problem
+        (tmp_path / "integrations/custom-a").chmod(0o750)
+        assert lab.deliver().delivered == 1

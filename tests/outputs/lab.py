@@ -1,0 +1,97 @@
+"""One output with real alert files, which a test drives step by step."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+from datetime import UTC, date, datetime
+from pathlib import Path
+from typing import Any
+
+import orjson
+import uvloop
+
+from garrison.alerts.rotation import ALERTS_JSON, Rotation
+from garrison.alerts.store import StreamStore, SystemDisk
+from garrison.config.home import Home
+from garrison.config.outputs.model import OutputConfig
+from garrison.config.parse import parse_manager
+from garrison.outputs.catalog import make_destination
+from garrison.outputs.connection_client import MakeDestination
+from garrison.outputs.delivery_serve import OutputDelivery
+from garrison.outputs.destination import OutputContext
+from garrison.outputs.status import OutputStatus
+from tests.support.clock import FakeClock, SeededEntropy
+from tests.support.json_lines import read_rows
+
+NOW = datetime(2026, 11, 5, 11, 51, 24, tzinfo=UTC)
+Alert = dict[str, Any]
+
+
+def alert(number: int, *, level: int = 5, title: str = "sshd: Invalid user.", **members: Any) -> Alert:
+    """Return an alert whose id is `number`."""
+    rule = {"level": level, "description": title, "id": "5710", "mail": level >= 12}
+    return {
+        "timestamp": "2026-11-05T11:51:24.000+0000",
+        "rule": rule | {"groups": ["syslog", "sshd"], "pci_dss": ["10.2.4"]},
+        "agent": {"id": "001", "name": "web", "ip": "10.0.0.5"},
+        "manager": {"name": "m1"},
+        "id": str(number),
+        "full_log": f"Invalid user u{number}",
+        "data": {"srcip": "203.0.113.9", "srcport": "4022"},
+        "location": "/var/log/auth.log",
+    } | members
+
+
+def outputs_of(sections: str) -> tuple[OutputConfig, ...]:
+    return parse_manager(f"<ossec_config>{sections}</ossec_config>").config.outputs
+
+
+def write_alerts(home: Home, day: date, *alerts: Alert | bytes) -> None:
+    """Append alerts as a node does. Bytes are written as they are."""
+    store = StreamStore(home.logs, ALERTS_JSON, Rotation(), SystemDisk())
+    store.rotate(day, 0)
+    for each in alerts:
+        store.accept(each if isinstance(each, bytes) else orjson.dumps(each) + b"\n")
+    store.take()
+    store.flush()
+    store.end()
+
+
+class OutputLab:
+    """The last output of `sections`. A second lab in the same folder is the node after a restart."""
+
+    def __init__(
+        self, root: Path, sections: str, make: MakeDestination = make_destination, **changes: Any
+    ) -> None:
+        self.home, self.clock = Home(root), FakeClock(NOW)
+        self.config = replace(outputs_of(sections)[-1], **changes)
+        context = OutputContext(
+            config=self.config, home=self.home, node_name="n1", host_name="m1.example", clock=self.clock
+        )
+        self.delivery = OutputDelivery(context, make, SeededEntropy())
+        self._runner = asyncio.Runner(loop_factory=uvloop.new_event_loop)
+        self.run = self._runner.run
+        self.wait_s = 0.0
+
+    def __enter__(self) -> OutputLab:
+        self.run(self.delivery.open())
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.run(self.delivery.close())
+        self._runner.close()
+
+    def deliver(self, *alerts: Alert | bytes, after_s: float = 0) -> OutputStatus:
+        """Write the alerts, move the clock, and return the status when the output pauses for `wait_s`."""
+        if alerts:
+            write_alerts(self.home, self.clock.now().date(), *alerts)
+        self.run(self.clock.advance(after_s))
+        for _ in range(10_000):
+            self.wait_s = self.run(self.delivery.step())
+            if self.wait_s:
+                return self.delivery.status()
+        raise AssertionError("the output never pauses")
+
+    def dead_letters(self) -> list[dict[str, Any]]:
+        return read_rows(self.home.dead_letters / f"{self.config.name}.dead.json")

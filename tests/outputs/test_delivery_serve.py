@@ -1,0 +1,172 @@
+"""Every alert arrives in order, whatever happens to the destination, the files or the node."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Sequence
+from datetime import timedelta
+from pathlib import Path
+
+import orjson
+import pytest
+
+from garrison.alerts.closing_store import close_days
+from garrison.alerts.rotation import ALERTS_JSON
+from garrison.config.home import Home
+from garrison.outputs import delivery_serve
+from garrison.outputs.alert import OutgoingAlert
+from garrison.outputs.destination import BatchReceipt, BatchRefused, Destination, DestinationAway
+from tests.outputs.lab import NOW, OutputLab, alert, write_alerts
+
+TODAY, DAY = NOW.date(), timedelta(days=1)
+
+
+class Recorder(Destination):
+    """Takes `room` alerts, then raises `failure`. It refuses batches with an alert of level 0."""
+
+    def __init__(self, root: Path, room: int = 10_000) -> None:
+        self.root, self.room = root, room
+        self.failure: Exception = DestinationAway("full")
+        self.alerts: list[OutgoingAlert] = []
+
+    async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
+        if not (taken := batch[: self.room]):
+            raise self.failure
+        if not all(each.level for each in taken):
+            raise BatchRefused("no level")
+        self.room -= len(taken)
+        self.alerts += taken
+        return BatchReceipt(len(taken))
+
+    @property
+    def numbers(self) -> list[int]:
+        return [int(each.text("id")) for each in self.alerts]
+
+    def lab(self, options: str = "") -> OutputLab:
+        section = (
+            f"<output><type>webhook</type><hook_url>https://a/planted-token</hook_url>{options}</output>"
+        )
+        return OutputLab(self.root, section, lambda context: self)
+
+
+@pytest.fixture
+def peer(tmp_path: Path) -> Recorder:
+    return Recorder(tmp_path)
+
+
+@pytest.mark.parametrize(("start", "numbers"), [("end", [3]), ("beginning", [1, 2, 3])])
+def test_a_new_output_starts_where_it_is_told(peer: Recorder, start: str, numbers: list[int]) -> None:
+    write_alerts(Home(peer.root), TODAY - 40 * DAY, alert(1))
+    write_alerts(Home(peer.root), TODAY, alert(2))
+    with peer.lab(f"<start_at>{start}</start_at>") as lab:
+        lab.deliver(alert(3))
+    assert peer.numbers == numbers
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_outages_restarts_rotation_and_compression_lose_nothing(
+    peer: Recorder, seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(delivery_serve, "READ_BYTES", 700)
+    chance, day, written, peer.max_batch = random.Random(seed), TODAY, 0, 4
+    for _ in range(5):
+        with peer.lab() as lab:
+            for _ in range(5):
+                day += DAY * chance.choice((0, 0, 1, 20))
+                count, peer.room = chance.randrange(9), chance.randrange(8)
+                write_alerts(lab.home, day, *map(alert, range(written, written + count)))
+                written += count
+                close_days(lab.home.logs, [ALERTS_JSON], day, sign=False, compress=chance.random() < 0.5)
+                lab.deliver()
+    peer.room = written
+    with peer.lab() as lab:
+        assert lab.deliver().state == "ok"
+    assert peer.numbers == list(range(written))
+    assert len({each.id for each in peer.alerts}) == written
+
+
+def test_a_clock_that_is_set_back_loses_nothing(peer: Recorder) -> None:
+    with peer.lab() as lab:
+        for number, days in enumerate((0, 400, 0, -1, 0, 1, -900, 1)):
+            write_alerts(lab.home, TODAY + days * DAY, alert(number))
+            lab.deliver()
+    assert peer.numbers == list(range(8))
+
+
+def test_an_outage_shows_its_lag_and_is_logged_once(peer: Recorder, caplog: pytest.LogCaptureFixture) -> None:
+    peer.room, peer.failure = 0, ValueError("no /planted-token\nhere")
+    with peer.lab() as lab:
+        for number in range(8):
+            status = lab.deliver(alert(number), after_s=10)
+        assert (status.state, status.failures, status.lag_s) == ("failing", 8, 80)
+        assert status.lag_bytes == lab.home.alerts_json.stat().st_size and 15 <= lab.wait_s <= 45
+        assert "no /*****" in status.problem and "\n" not in status.problem
+        assert len(caplog.records) == 1 and "planted" not in caplog.text
+        peer.room = 8
+        status = lab.deliver()
+        assert (status.state, status.delivered, status.lag_s, status.problem) == ("ok", 8, 0, "")
+
+
+def test_only_refused_alerts_and_damaged_lines_become_dead_letters(peer: Recorder) -> None:
+    with peer.lab() as lab:
+        status = lab.deliver(
+            b'{"cut\n', b"[]\n", *(alert(number, level=number % 7) for number in range(1, 10))
+        )
+        assert [each["alert"] for each in lab.dead_letters()] == ['{"cut', "[]", alert(7, level=0)]
+        assert (status.delivered, status.refused) == (
+            8,
+            3,
+        ) and "logs/outputs/webhook.dead.json" in status.problem
+        assert not lab.deliver(after_s=601).problem
+    assert peer.numbers == [1, 2, 3, 4, 5, 6, 8, 9]
+
+
+def test_half_a_line_waits_and_foreign_bytes_are_replaced(peer: Recorder) -> None:
+    line = orjson.dumps(alert(1, full_log="X")).replace(b"X", b"a\xff") + b"\n"
+    with peer.lab() as lab:
+        assert lab.deliver(line[:30]).refused == 0
+        with lab.home.alerts_json.open("ab") as file:
+            file.write(line[30:])
+        lab.deliver()
+    assert [orjson.loads(each.line)["full_log"] for each in peer.alerts] == ["a\ufffd"]
+
+
+def test_a_replaced_file_is_read_from_its_start(peer: Recorder) -> None:
+    with peer.lab() as lab:
+        lab.deliver(alert(1))
+        lab.home.alerts_json.write_bytes(b"")
+        lab.deliver(alert(2, timestamp="2026-11-05T12:00:00.000+0000"), alert(3))
+    assert peer.numbers == [1, 2, 3]
+
+
+def test_a_damaged_archive_is_named_and_not_skipped(peer: Recorder) -> None:
+    with peer.lab() as lab:
+        write_alerts(lab.home, TODAY, alert(1))
+        write_alerts(lab.home, TODAY + DAY, alert(2))
+        close_days(lab.home.logs, [ALERTS_JSON], TODAY + DAY, sign=False, compress=True)
+        (archive,) = lab.home.logs.rglob("*.gz")
+        whole = archive.read_bytes()
+        archive.write_bytes(whole[:60])
+        assert f"{archive.name}: the file is damaged" in lab.deliver().problem
+        archive.write_bytes(whole)
+        assert lab.deliver().delivered == 2
+
+
+@pytest.mark.parametrize(
+    ("options", "numbers"),
+    [
+        ("<level>6</level>", [2]),
+        ("<rule_id>7, 8</rule_id>", [3]),
+        ("<group>ssh,web</group>", [3]),
+        ("<group>pci_dss_10.2.4</group>", [1, 2]),
+        ("<location>^journald|(db)</location>", [2, 3]),
+        ("<location>!auth.log</location>", [2]),
+        ("<query>agent.name=db,(rule.level>5;data.srcip~113)</query>", [2, 3]),
+        ("<level>6</level><rule_id>7</rule_id>", []),
+    ],
+)
+def test_filters(peer: Recorder, options: str, numbers: list[int]) -> None:
+    other = alert(3, rule={"id": "7", "level": 3, "groups": ["web"]}, agent={"id": "002", "name": "db"})
+    with peer.lab(options) as lab:
+        lab.deliver(alert(1), alert(2, level=6, location="journald"), other)
+    assert peer.numbers == numbers
