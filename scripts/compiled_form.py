@@ -24,7 +24,7 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 ROOT = Path(__file__).resolve().parents[1]
 HOT = {
-    "alerts": "data_shape labels line record render",
+    "alerts": "data_shape event_spool labels line record render",
     "analysis": "child_index correlation event memory program run state trace window",
     "analysis/decoders": "cjson decode fields plugins predecode",
     "analysis/patterns": """combined_search languages linear osmatch osregex osregex_translation pattern

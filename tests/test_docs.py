@@ -24,7 +24,7 @@ SOURCE_FILE = re.compile(
     r"`([\w./-]+\.(?:py|html|po|js|css))[`:]|(?<= )(?<!--- )((?:src|tests)/[\w./-]+\.py)\b"
 )
 TABLE_ROW = re.compile(r"^\| `([a-z/]+)` \|", re.MULTILINE)
-LAYER = re.compile(r"^(\d)  ((?:[a-z]+ )+) ", re.MULTILINE)
+LAYER = re.compile(r"^(\d+) +((?:[a-z]+ )+) ", re.MULTILINE)
 OURS = re.compile(r"^garrison ([a-z-]+)((?: .*)?)$", re.MULTILINE)
 
 

@@ -16,6 +16,7 @@ ORDER = (
     ("wire", "config", "web", "ruleset"),
     ("analysis", "fabric", "agent", "console"),
     ("alerts", "registry", "shared", "sigma"),
+    ("history",),
     ("search", "channel", "enrollment"),
     ("cluster", "outputs"),
     ("pipeline",),
@@ -29,7 +30,7 @@ ALONE = {
     "agent": {"ground", "wire", "config"},
     "console": {"ground", "web"},
     "sigma": {"ground", "analysis"},
-    "search": {"ground", "alerts", "fabric"},
+    "search": {"ground", "alerts", "fabric", "history"},
     "bench": {"ground", "wire", "config", "cluster"},
 }
 """Packages that stand on fewer: agents are installed alone, and pages call the API as programs do."""

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from garrison.alerts.plan import SinkPlan, sink_plan
 from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT, ARCHIVES_JSON, ARCHIVES_TEXT, Rotation
-from garrison.config.model import GlobalConfig, InternalOptions
+from garrison.config.model import GlobalConfig, InternalOptions, ManagerConfig
 
 
 def test_shipped_configuration_is_the_plan_without_changes() -> None:
-    assert sink_plan(GlobalConfig(), InternalOptions()) == SinkPlan()
+    assert sink_plan(ManagerConfig()) == SinkPlan(spool=True)
 
 
 def test_every_option_arrives() -> None:
@@ -21,7 +21,7 @@ def test_every_option_arrives() -> None:
         rotate_interval_s=3600,
         max_output_size=5_000_000,
     )
-    plan = sink_plan(wanted, InternalOptions(analysisd_log_fw=0))
+    plan = sink_plan(ManagerConfig(global_=wanted, internal=InternalOptions(analysisd_log_fw=0)))
     assert plan.streams() == [ALERTS_TEXT, ARCHIVES_JSON, ARCHIVES_TEXT]
     assert plan.custom_layout == b"$RULEID $FULLLOG"
     assert plan.rotation == Rotation(interval_s=3600, max_bytes=5_000_000)

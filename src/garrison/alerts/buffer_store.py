@@ -20,13 +20,14 @@ from pathlib import Path
 from typing import Any
 
 from garrison.alerts.closing_store import close_days
-from garrison.alerts.plan import SinkPlan
+from garrison.alerts.plan import SPOOL_ROTATION, SinkPlan
 from garrison.alerts.render import (
     LINE_END,
     TEXT_END,
 )
 from garrison.alerts.rotation import (
     ALERTS_TEXT,
+    EVENT_SPOOL,
     OutputStream,
 )
 from garrison.alerts.store import Disk, StreamStore
@@ -74,6 +75,8 @@ class OutputBuffers:
             )
             for stream in plan.streams()
         }
+        if plan.spool:
+            self._stores[EVENT_SPOOL] = StreamStore(logs, EVENT_SPOOL, SPOOL_ROTATION, disk)
         self._has_work = Wakeup()
         self._has_room = asyncio.Event()
         self._has_room.set()

@@ -13,10 +13,12 @@ from garrison.alerts.rotation import (
     OutputStream,
     Rotation,
 )
-from garrison.config.model import GlobalConfig, InternalOptions
+from garrison.config.model import ManagerConfig
 
 MiB = 1 << 20
 NO_ROTATION = Rotation()
+SPOOL_ROTATION = Rotation(max_bytes=96 * MiB, least_interval_s=0)
+"""Half makes the segments of events smaller; twice keeps more sealed events as JSON."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,6 +33,8 @@ class SinkPlan:
     archives_json: bool = False
     archives_text: bool = False
     firewall: bool = True
+    spool: bool = False
+    """All events are written for the history."""
     custom_layout: bytes | None = None
     rotation: Rotation = NO_ROTATION
     sign: bool = True
@@ -62,9 +66,11 @@ class SinkPlan:
         return [stream for is_on, stream in wanted if is_on]
 
 
-def sink_plan(wanted: GlobalConfig, internal: InternalOptions) -> SinkPlan:
+def sink_plan(config: ManagerConfig) -> SinkPlan:
     """Return the plan for a node's configuration."""
+    wanted, internal = config.global_, config.internal
     return SinkPlan(
+        spool=config.history.keeps_events,
         alerts_json=wanted.jsonout_output,
         alerts_text=wanted.alerts_log,
         custom_layout=wanted.custom_alert_output.encode() if wanted.custom_alert_output else None,

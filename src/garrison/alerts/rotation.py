@@ -45,6 +45,7 @@ ALERTS_TEXT = OutputStream(folder="alerts", stem="ossec-alerts", suffix=".log", 
 ARCHIVES_JSON = OutputStream(folder="archives", stem="ossec-archive", suffix=".json", link="archives.json")
 ARCHIVES_TEXT = OutputStream(folder="archives", stem="ossec-archive", suffix=".log", link="archives.log")
 FIREWALL_TEXT = OutputStream(folder="firewall", stem="ossec-firewall", suffix=".log", link="firewall.log")
+EVENT_SPOOL = OutputStream(folder="history/spool", stem="events", suffix=".json", link="events.json")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

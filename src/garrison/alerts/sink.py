@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Iterable
 from datetime import tzinfo
 from pathlib import Path
 
 from garrison.alerts.buffer_store import Offload, OutputBuffers
+from garrison.alerts.event_spool import SpoolLines
 from garrison.alerts.line import AlertLines
 from garrison.alerts.plan import SinkPlan
 from garrison.alerts.record import Context
@@ -24,10 +26,11 @@ from garrison.alerts.rotation import (
     ALERTS_TEXT,
     ARCHIVES_JSON,
     ARCHIVES_TEXT,
+    EVENT_SPOOL,
     FIREWALL_TEXT,
 )
 from garrison.alerts.store import Disk, StreamStore, SystemDisk
-from garrison.analysis.event import Event, Verdict
+from garrison.analysis.event import Arrival, Event, Verdict
 from garrison.ground.clock import Clock
 from garrison.ground.tasks import Stop
 
@@ -55,6 +58,7 @@ class AlertSink(OutputBuffers):
         super().__init__(logs, plan, clock, zone, disk or SystemDisk(), offload, unwritten)
         self._context = context
         self._lines = AlertLines(context)
+        self._spool_lines = SpoolLines(context, int(clock.now().timestamp() * 1e6))
         self._alerts_json, self._alerts_text = self._stores.get(ALERTS_JSON), self._stores.get(ALERTS_TEXT)
         self._archives = (self._stores.get(ARCHIVES_JSON), self._stores.get(ARCHIVES_TEXT))
         self._is_archiving = self._archives != (None, None)
@@ -88,6 +92,12 @@ class AlertSink(OutputBuffers):
             self._write_archive(verdict, alert_id, when)
         self._has_work.set()
         return alert
+
+    def spool(self, events: Iterable[tuple[Arrival, Verdict]]) -> None:
+        """Add events to the spool of the history, after `write` got their verdicts."""
+        if self._plan.spool and (lines := self._spool_lines.encode(events)):
+            self._stores[EVENT_SPOOL].accept(b"".join(lines))
+            self._has_work.set()
 
     def line_of(self, verdict: Verdict) -> bytes:
         """Return the line that `verdict` would have in alerts.json, without writing it."""

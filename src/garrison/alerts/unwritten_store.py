@@ -20,6 +20,7 @@ from garrison.alerts.rotation import (
     ALERTS_TEXT,
     ARCHIVES_JSON,
     ARCHIVES_TEXT,
+    EVENT_SPOOL,
     FIREWALL_TEXT,
     DayFile,
 )
@@ -29,7 +30,7 @@ from garrison.ground.files import write_atomic
 FILE_MODE = 0o640
 STREAMS = {
     stream.link_path: stream
-    for stream in (ALERTS_JSON, ALERTS_TEXT, ARCHIVES_JSON, ARCHIVES_TEXT, FIREWALL_TEXT)
+    for stream in (ALERTS_JSON, ALERTS_TEXT, ARCHIVES_JSON, ARCHIVES_TEXT, FIREWALL_TEXT, EVENT_SPOOL)
 }
 
 

@@ -311,6 +311,40 @@ class InternalOptions:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class RetentionConfig:
+    """`<history><alerts>` or `<events>`. 0 for `max_bytes` means no limit."""
+
+    max_age_s: int
+    max_bytes: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HistoryBucketConfig:
+    """`<history><s3>`. The usual `AWS_` variables of the environment stand in for empty values."""
+
+    url: str
+    endpoint: str = ""
+    region: str = ""
+    access_key: str = field(default="", repr=False)
+    secret_key: str = field(default="", repr=False)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HistoryConfig:
+    """`<history>` (ours): limits and copies of the sealed alerts and events."""
+
+    alerts: RetentionConfig = RetentionConfig(max_age_s=365 * 86400)
+    events: RetentionConfig = RetentionConfig(max_age_s=30 * 86400)
+    keeps_events: bool = True
+    max_disk_percent: int = 20
+    seal_after_s: int = 3600
+    """Half makes twice as many small files; twice doubles the time for which a record has no copy."""
+    copy_from: tuple[str, ...] = ()
+    """The nodes of whose history this node keeps a copy."""
+    bucket: HistoryBucketConfig | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RuleTestConfig:
     """`<rule_test>`: sessions of the log test. Source: spec/analysis-3-outputs.md 8.4."""
 
@@ -367,6 +401,7 @@ class ManagerConfig:
     ruleset: RulesetConfig = RulesetConfig()
     outputs: tuple[OutputConfig, ...] = ()
     labels: tuple[LabelConfig, ...] = ()
+    history: HistoryConfig = HistoryConfig()
     rule_test: RuleTestConfig = RuleTestConfig()
     responding: RespondingConfig = RespondingConfig()
     internal: InternalOptions = InternalOptions()

@@ -32,13 +32,13 @@ MERGED_SECTIONS = frozenset({"global", "alerts", "ruleset", "rule_test", "cluste
 
 LISTS = frozenset(
     "node white_list list include rule_include rule_exclude rule_dir decoder_include decoder_exclude decoder_dir "
-    "allowed-ips denied-ips".split()
+    "allowed-ips denied-ips copy_from".split()
 )
 """Options that may be repeated in any order. Their values distinguish them."""
 
 SHOWN_SECTIONS = frozenset(
     "global alerts ruleset rule_test cluster labels auth remote logging internal syscheck rootcheck sca "
-    "active-response".split()
+    "active-response history".split()
 )
 """Sections whose values are shown. Values of other sections are hidden, because they may be secrets."""
 

@@ -69,7 +69,7 @@ class Analysis:
             return
         ruleset_reloader = RulesetReloader(home, config, host_name)
         plan, context = (
-            sink_plan(config.global_, config.internal),
+            sink_plan(config),
             context_of(config, host_name, status_table),
         )
         outputs = AlertSink(home.logs, plan, context, clock, unwritten=home.unwritten_alerts)

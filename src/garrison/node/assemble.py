@@ -47,6 +47,8 @@ from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.questions import Via
 from garrison.ground.tasks import Stop
+from garrison.history.copies.serve import HistoryCopies
+from garrison.history.keeper_serve import HistoryKeeper
 from garrison.node import cluster_data, cluster_duties
 from garrison.node.agent_coordinator import AgentCoordinator
 from garrison.node.agent_services import make_agent_server, make_enrollment
@@ -216,6 +218,12 @@ class Node:
     outputs: LazyPart[OutputSet] = LazyPart(
         lambda node: OutputSet(node.home, node.node_name, node.host_name, node.clock, node.entropy)
     )
+    history: LazyPart[HistoryKeeper] = LazyPart(
+        lambda node: HistoryKeeper(node.home.logs, node.config.history, node.clock)
+    )
+    history_copies: LazyPart[HistoryCopies] = LazyPart(
+        lambda node: HistoryCopies(node.link, node.home.logs, node.config.history, node.clock)
+    )
     alert_search: LazyPart[AlertSearch] = LazyPart(lambda node: AlertSearch(node.link, node.home.logs))
     alert_stream: LazyPart[AlertStream] = LazyPart(lambda node: node.analysis.make_alert_stream(node.link))
 
@@ -254,7 +262,7 @@ class Node:
         """Offer the commands of all parts to tools, the API and other nodes."""
         deps = self.command_deps
         owners = make_command_sets(self, deps)
-        self.dispatcher.add(*owners)
+        self.dispatcher.add(*owners, self.history_copies)
         command_sets = [each for each in owners if isinstance(each, CommandSet)]
         unnoted = {name: command for each in command_sets for name, command in each.table().items()}
         for name, kind in self.dispatcher.served(Via.SOCKET).items():

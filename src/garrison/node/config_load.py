@@ -20,7 +20,9 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-SECTIONS = "global_ alerts cluster auth remotes ruleset labels rule_test responding outputs internal".split()
+SECTIONS = (
+    "global_ alerts cluster auth remotes ruleset labels history rule_test responding outputs internal".split()
+)
 SHOWN_NAMES = {
     "global_": "global",
     "remotes": "remote",

@@ -194,6 +194,8 @@ async def _start_services(node: Node, level: _Level, clock: Clock) -> list[async
         "leading members": node.membership.lead,
         "leading known nodes": node.known_nodes.lead,
         "alerts": node.alert_stream.run,
+        "history": node.history.run,
+        "history copies": node.history_copies.run,
         "search": node.alert_search.run,
     }
     if node.logtest is not None:

@@ -182,6 +182,8 @@ class NodeStatus:
             *(f"{row['name']} is being restarted" for row in processes if row["pid"] is None),
             node.presence.refusal,
             *node.backup.problems(),
+            *node.history.problems,
+            *node.history_copies.problems,
             *node.group_faults.problems(),
             *node.old_agents.problems(),
         ]

@@ -152,8 +152,11 @@ class EventPipeline:
         self.received += len(arrivals)
         analyzer = self._analyzer
         decoded = self._each(analyzer.decode, arrivals, decoding_order(arrivals))
-        for verdict in self._each(analyzer.apply_rules, decoded, range(len(decoded))):
+        verdicts = self._each(analyzer.apply_rules, decoded, range(len(decoded)))
+        events = [(arrival, verdict) for arrival, verdict in zip(arrivals, verdicts, strict=True) if verdict]
+        for _, verdict in events:
             self._write(verdict)
+        self._outputs.spool(events)
         self._outputs.note_analyzed(self.received)
 
     def _count_own(self, events: int) -> None:
@@ -161,20 +164,21 @@ class EventPipeline:
         self.count_own(self._own)
 
     def _each(
-        self, step: Callable[[_In], _Out | None], events: Sequence[_In], order: Iterable[int]
-    ) -> list[_Out]:
-        """The results of `step`, in the order of the events. The work is done in `order`.
+        self, step: Callable[[_In], _Out | None], events: Sequence[_In | None], order: Iterable[int]
+    ) -> list[_Out | None]:
+        """The results of `step`, in the order of the events; None where there is none. The work is done in `order`.
 
         A bug of ours that one event triggers is logged, so that the other events are analyzed.
         """
         done: list[_Out | None] = [None] * len(events)
         for place in order:
             try:
-                done[place] = step(events[place])
+                if (event := events[place]) is not None:
+                    done[place] = step(event)
             except Exception:
                 self.failed += 1
                 log.exception("An event could not be analyzed.")
-        return [each for each in done if each is not None]
+        return done
 
     def _write(self, verdict: Verdict) -> None:
         line = self._outputs.write(verdict)

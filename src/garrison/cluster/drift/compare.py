@@ -41,6 +41,7 @@ MAY_DIFFER: tuple[tuple[re.Pattern[str], str], ...] = tuple(
             "what this node listens to",
         ),
         (r"labels(?:\[\d+\])?/label.*", "what alerts say of this node"),
+        (r"history.*", "each node has its own disk and copies"),
         (r"localfile.*", "what this host reads"),
         (
             r"internal/(?!analysisd\.(?:default_timeframe|show_hidden_labels|log_fw)$)"

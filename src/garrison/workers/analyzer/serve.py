@@ -80,7 +80,7 @@ class AnalyzerProcess:
         context = alert_context(begin.config, begin.host_name, self._address_of, self._labels_of)
         self._ruleset_reloader = ruleset_reloader = RulesetReloader(home, begin.config, begin.host_name)
         self._counts = EventCounts(home.root)
-        plan = sink_plan(begin.config.global_, begin.config.internal)
+        plan = sink_plan(begin.config)
         self._outputs = AlertSink(home.logs, plan, context, self._clock, unwritten=home.unwritten_alerts)
         self._outputs.written = self._note_written
         self._orders = RuleOrders(

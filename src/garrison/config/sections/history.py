@@ -1,0 +1,63 @@
+"""Reads `<history>`: how long alerts and events are kept, and where copies go. Pure. See docs/history.md."""
+
+from __future__ import annotations
+
+import re
+
+from garrison.config.model import HistoryBucketConfig, HistoryConfig, RetentionConfig
+from garrison.config.sections.reading import Section
+
+MIN_AGE_S = 3600
+"""A shorter `<max_age>` is most likely a number of days without its `d`, which would delete everything."""
+
+
+def read_history(sections: list[Section]) -> HistoryConfig:
+    """Return all `<history>` blocks, later ones over earlier ones."""
+    config = HistoryConfig()
+    for section in sections:
+        events, bucket = section.only("events"), section.only("s3")
+        config = HistoryConfig(
+            keeps_events=events.flag("enabled", config.keeps_events) if events else config.keeps_events,
+            alerts=_retention(section.only("alerts"), config.alerts),
+            events=_retention(events, config.events),
+            max_disk_percent=section.number("max_disk_percent", config.max_disk_percent, 1, 100),
+            seal_after_s=section.interval("seal_after", config.seal_after_s, 1),
+            copy_from=config.copy_from + section.texts("copy_from"),
+            bucket=_bucket(bucket) if bucket else config.bucket,
+        )
+        section.finish()
+    return config
+
+
+def _retention(section: Section | None, former: RetentionConfig) -> RetentionConfig:
+    if section is None:
+        return former
+    found = RetentionConfig(
+        max_age_s=section.interval("max_age", former.max_age_s, MIN_AGE_S),
+        max_bytes=section.size("max_size", former.max_bytes),
+    )
+    section.finish()
+    return found
+
+
+def _bucket(section: Section) -> HistoryBucketConfig:
+    def matching(name: str, pattern: str, example: str) -> str:
+        return section.text(
+            name, "", lambda text: None if re.fullmatch(pattern, text) else f"a URL such as {example}"
+        )
+
+    found = HistoryBucketConfig(
+        url=matching("url", r"s3://[a-z0-9][a-z0-9.\-]+(/[\w.\-/]*)?", "s3://bucket/prefix"),
+        endpoint=matching("endpoint", r"https?://[^\s@]+", "https://s3.example.org:9000"),
+        region=section.text("region", ""),
+        access_key=section.text("access_key", ""),
+        secret_key=section.text("secret_key", ""),
+    )
+    if section.last("url") is None:
+        section.faults.add(section.element.line, "<s3> has no <url>", "add <url>s3://bucket/prefix</url>")
+    if bool(found.access_key) != bool(found.secret_key):
+        section.faults.add(
+            section.element.line, "<s3> has only one key", "set <access_key> and <secret_key>, or none"
+        )
+    section.finish()
+    return found

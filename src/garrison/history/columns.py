@@ -1,0 +1,148 @@
+"""The columns of the history, and the SQL that makes them of JSON lines. Pure. docs/history.md describes them.
+
+Names follow the Elastic Common Schema (ECS) where it has one. Every type is named here and never guessed from data, so no
+field of a log can add a column or change a type. A value of another type becomes its JSON text, or NULL.
+"""
+
+from __future__ import annotations
+
+import json
+from functools import cache
+from typing import Any, NamedTuple
+
+from garrison.history.segments import MAX_MS, Kind
+
+TEXT, TEXTS = "VARCHAR", "VARCHAR[]"
+MAX_OBJECT_BYTES = 16 << 20
+"""DuckDB's buffer for one line. Half cannot hold the longest block of `logs_load`; twice takes more memory."""
+
+
+class CopiedColumn(NamedTuple):
+    """A column that holds one member: `member` of an alert, or `spooled` of a line of the spool."""
+
+    type: str
+    member: str
+    spooled: str
+
+
+COPIED = {
+    "agent.id": CopiedColumn(TEXT, "agent.id", "a.i"),
+    "agent.name": CopiedColumn(TEXT, "agent.name", "a.n"),
+    "log.file.path": CopiedColumn(TEXT, "location", "a.l"),
+    "host.hostname": CopiedColumn(TEXT, "predecoder.hostname", "h"),
+    "process.name": CopiedColumn(TEXT, "predecoder.program_name", "p"),
+    "decoder.name": CopiedColumn(TEXT, "decoder.name", "c"),
+    "decoder.parent": CopiedColumn(TEXT, "decoder.parent", "b"),
+    "rule.id": CopiedColumn(TEXT, "rule.id", "r.i"),
+    "rule.level": CopiedColumn("INTEGER", "rule.level", "r.l"),
+    "rule.description": CopiedColumn(TEXT, "rule.description", "s"),
+    "rule.groups": CopiedColumn(TEXTS, "rule.groups", "r.g"),
+    "threat.technique.id": CopiedColumn(TEXTS, "rule.mitre.id", "r.t"),
+}
+
+_WINDOWS = "data.win.eventdata"
+CHOSEN = {
+    name: tuple(members.split())
+    for name, members in {
+        "source.ip": f"data.srcip data.src_ip {_WINDOWS}.ipAddress {_WINDOWS}.sourceIp data.aws.sourceIPAddress",
+        "destination.ip": f"data.dstip data.dest_ip {_WINDOWS}.destinationIp",
+        "source.user.name": f"data.srcuser {_WINDOWS}.subjectUserName",
+        "user.name": f"data.dstuser {_WINDOWS}.targetUserName {_WINDOWS}.user data.aws.userIdentity.userName",
+        "file.path": f"syscheck.path data.file data.audit.file.name {_WINDOWS}.targetFilename",
+    }.items()
+}
+"""Columns that hold the first of these members that a record has."""
+HASHES = ("syscheck.md5_after", "syscheck.sha1_after", "syscheck.sha256_after", f"{_WINDOWS}.hashes")
+"""The members whose hashes are in `related.hash`."""
+RELATED = {"related.ip": ("source.ip", "destination.ip"), "related.user": ("source.user.name", "user.name")}
+"""Lists that readers compute; the files do not hold them."""
+
+_SPOOLED = {"event.queue": "q", "event.origin": "a.o", "event.original": "m"}
+_DECODED = (*(member for members in CHOSEN.values() for member in members), *HASHES)
+_EVENT_RECORD = """left(json_merge_patch('{}', to_json({
+    'timestamp': strftime(make_timestamp(epoch_us("@timestamp")), '%Y-%m-%dT%H:%M:%S.%g+0000'),
+    'rule': CASE WHEN "rule.id" IS NOT NULL THEN {'level': "rule.level", 'description': "rule.description",
+        'id': "rule.id", 'groups': "rule.groups",
+        'mitre': CASE WHEN "threat.technique.id" IS NOT NULL THEN {'id': "threat.technique.id"} END} END,
+    'agent': {'id': "agent.id", 'name': "agent.name"},
+    'id': epoch_ms("@timestamp") // 1000 || '.' || "event.sequence",
+    'full_log': "event.original",
+    'predecoder': {'program_name': "process.name", 'hostname': "host.hostname"},
+    'decoder': {'parent': "decoder.parent", 'name': "decoder.name"},
+    'location': "log.file.path"}))::VARCHAR, -1) || coalesce(',"data":' || fields, '') || '}'"""
+
+
+def _shape(types: dict[str, str]) -> dict[str, Any]:
+    """Return the types of dotted members as nested objects."""
+    shape: dict[str, Any] = {}
+    for path, type in types.items():
+        *parents, name = path.split(".")
+        inner = shape
+        for parent in parents:
+            inner = inner.setdefault(parent, {})
+        inner[name] = type
+    return shape
+
+
+def _member(path: str) -> str:
+    return "j" + "".join(f"['{name}']" for name in path.split("."))
+
+
+@cache
+def parsed(kind: Kind, path: str) -> str:
+    """Return a SELECT of the stored columns from the JSON lines in `path`. Lines without a valid time are left out."""
+    source = (
+        f"read_ndjson_objects('{path}', ignore_errors = true, compression = 'none', "
+        f"maximum_object_size = {MAX_OBJECT_BYTES})"
+    )
+    members = {name: each.member if kind == "alerts" else each.spooled for name, each in COPIED.items()}
+    types = {members[name]: each.type for name, each in COPIED.items()}
+    if kind == "alerts":
+        shape = _shape(types | dict.fromkeys(("timestamp", "id", *_DECODED), TEXT))
+        time, sequence = (
+            "try_cast(j.timestamp AS TIMESTAMPTZ)",
+            "try_cast(split_part(j.id, '.', 2) AS BIGINT)",
+        )
+        decoded, own = {each: _member(each) for each in _DECODED}, {"record": "json::VARCHAR"}
+        more = ""
+    else:
+        shape = _shape(
+            types | dict.fromkeys((*_SPOOLED.values(), "d"), TEXT) | {"t": "BIGINT", "n": "BIGINT"}
+        )
+        time, sequence = f"make_timestamptz(least(greatest(j.t, -1), {MAX_MS + 1}) * 1000)", "j.n"
+        decoded = {each: f"d['{each.removeprefix('data.')}']" for each in _DECODED}
+        own = {name: f"coalesce({_member(each)}, '')" for name, each in _SPOOLED.items()} | {"fields": "j.d"}
+        flat = json.dumps({each.removeprefix("data."): TEXT for each in _DECODED})
+        more = f", try(json_transform(j.d, '{flat}')) AS d"
+    hashes = ", ".join(decoded[each] for each in HASHES)
+    columns = {
+        "@timestamp": "stamp",
+        "event.sequence": f"greatest({sequence}, 0)",
+        **{name: _member(member) for name, member in members.items()},
+        "agent.id": f"coalesce({_member(members['agent.id'])}, '000')",
+        **{
+            name: f"coalesce({', '.join(decoded[each] for each in chosen)})"
+            for name, chosen in CHOSEN.items()
+        },
+        "related.hash": f"regexp_extract_all(lower(nullif(concat_ws(' ', {hashes}), '')), '[0-9a-f]{{32,128}}')",
+        **own,
+    }
+    listed = ", ".join(f'{value} AS "{name}"' for name, value in columns.items())
+    # OFFSET keeps the filter above the projection. Else DuckDB parses each line a second time for the filter.
+    return f"""SELECT {listed} FROM (
+        SELECT *, {time} AS stamp{more} FROM (SELECT json, json_transform(json, '{json.dumps(shape)}') AS j FROM {source})
+        OFFSET 0
+    ) WHERE epoch_ms(stamp) BETWEEN 0 AND {MAX_MS}"""
+
+
+def computed(kind: Kind) -> str:
+    """Return the columns that readers add to the stored ones. They cost nothing unless a statement uses them."""
+    lists = "".join(
+        f'list_distinct(["{one}", "{other}"]) AS "{name}", ' for name, (one, other) in RELATED.items()
+    )
+    own = (
+        """record ->> '$.full_log' AS "event.original\""""
+        if kind == "alerts"
+        else f"{_EVENT_RECORD} AS record"
+    )
+    return f'epoch_ms("@timestamp") AS at_ms, {lists}{own}'

@@ -1,0 +1,93 @@
+"""Copies segments to an S3 compatible bucket, and back. Blocking; never in a node's process.
+
+    s3://BUCKET/PREFIX/NODE/KIND/DAY/NAME.parquet
+
+An object is deleted only when other objects hold its records, so a node with an empty disk cannot empty the bucket.
+As a program, it takes LOGS and NODE as arguments and `<s3>` on standard input, where other users cannot see the keys.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import msgspec
+from obstore.exceptions import BaseError
+from obstore.store import S3Store
+
+from garrison.config.model import HistoryBucketConfig
+from garrison.ground.errors import StoreError
+from garrison.history.folder_store import SegmentFolder
+from garrison.history.segments import KINDS, Kind, Segment, current, decode_segment, lost, replaced
+
+TIMEOUT = timedelta(minutes=2)
+"""Time for one request. Half may fail on a slow line; twice reports a silent server later."""
+MAX_RETRIES = 2
+"""Half reports short faults as problems; twice reports a server that is down later."""
+
+
+@contextmanager
+def _opened(config: HistoryBucketConfig, node: str, kind: Kind) -> Iterator[tuple[S3Store, set[Segment]]]:
+    """Return a node's folder in the bucket, and its segments. Errors become `StoreError`."""
+    named = {
+        "endpoint": config.endpoint,
+        "region": config.region,
+        "access_key_id": config.access_key,
+        "secret_access_key": config.secret_key,
+    }
+    options: dict[str, Any] = {name: value for name, value in named.items() if value}
+    bucket, _, prefix = config.url.removeprefix("s3://").partition("/")
+    try:
+        store = S3Store(
+            bucket,
+            prefix=f"{prefix.strip('/')}/{node}/{kind}".lstrip("/"),
+            client_options={"allow_http": config.endpoint.startswith("http:"), "timeout": TIMEOUT},
+            retry_config={"max_retries": MAX_RETRIES},
+            **options,
+        )
+        paths = {each["path"] for page in store.list() for each in page}
+        segments = (decode_segment(path.rpartition("/")[2]) for path in paths)
+        yield store, {each for each in segments if each is not None and each.path in paths}
+    except (BaseError, OSError, ValueError) as error:
+        # The whole answer of a server can repeat the access key.
+        code = str(error).partition("<Code>")[2].partition("<")[0]
+        raise StoreError(config.url, code or str(error).partition("\n")[0]) from error
+
+
+def upload(logs: Path, config: HistoryBucketConfig, node: str) -> None:
+    """Copy new segments to the bucket, and replace damaged segments by their copies. Raises `StoreError`."""
+    for kind in KINDS:
+        folder = SegmentFolder(logs, kind)
+        with _opened(config, node, kind) as (store, held):
+            for each in held & {each.sealed for each in lost(folder.segments())}:
+                folder.receive(each, bytes(store.get(each.path).bytes()))
+            wanted = set(current(folder.segments()))
+            for each in sorted(wanted - held, reverse=True):
+                if folder.verify(each):
+                    store.put(each.path, folder.path / each.path, use_multipart=False)
+                    held.add(each)
+            for each in replaced(held, wanted & held):
+                store.delete(each.path)
+
+
+def download(logs: Path, config: HistoryBucketConfig, node: str) -> Iterator[Segment]:
+    """Add the segments of `node` in the bucket to this history, and yield the new ones. Raises `StoreError`."""
+    for kind in KINDS:
+        folder = SegmentFolder(logs, kind)
+        with _opened(config, node, kind) as (store, held):
+            for each in folder.missing(current(held)):
+                folder.receive(each, bytes(store.get(each.path).bytes()))
+                yield each
+
+
+if __name__ == "__main__":
+    try:
+        upload(
+            Path(sys.argv[1]), msgspec.json.decode(sys.stdin.read(), type=HistoryBucketConfig), sys.argv[2]
+        )
+    except StoreError as fault:
+        print(fault)

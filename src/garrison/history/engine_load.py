@@ -1,0 +1,67 @@
+"""DuckDB with one thread, limited memory, and access to the history folder alone. Blocking; never in a node's process.
+
+JSON lines reach DuckDB through a file in memory, because it refuses invalid UTF-8 and cannot read a part of a file.
+"""
+
+from __future__ import annotations
+
+import glob
+import os
+from collections.abc import Iterable
+from pathlib import Path
+
+import duckdb
+
+from garrison.history.folder_store import ROOT
+from garrison.history.text import to_engine_text
+
+MAX_MEMORY = "384MB"
+"""With Python and the libraries, a process stays under 512 MB. Half fails on counts of many different values; twice takes
+memory from the node."""
+_SETTINGS = {
+    "threads": "1",
+    "temp_directory": "",
+    "autoinstall_known_extensions": "false",
+    "autoload_known_extensions": "false",
+    "enable_external_file_cache": "false",
+}
+PARQUET = "read_parquet(?, hive_partitioning = false)"
+"""Reads the files of one parameter, which `file_list` makes."""
+
+
+def file_list(paths: Iterable[Path]) -> list[str]:
+    """Return the paths for DuckDB, which reads each as a pattern."""
+    return [glob.escape(str(path.resolve())) for path in paths]
+
+
+class HistoryEngine:
+    """A locked connection: it opens no other file, loads no extension and changes no setting."""
+
+    def __init__(self, logs: Path, max_memory: str = MAX_MEMORY) -> None:
+        self._lines = os.fdopen(os.memfd_create("lines"), "wb")
+        self.lines_path = f"/dev/fd/{self._lines.fileno()}"
+        self.duck = duckdb.connect(config={**_SETTINGS, "memory_limit": max_memory})
+        self.duck.execute(
+            "SET allowed_directories = ?", [[str((logs / ROOT).resolve()), *file_list([logs / ROOT])]]
+        )
+        self.duck.execute(
+            f"SET allowed_paths = ['{self.lines_path}']; SET enable_progress_bar = false; "
+            "SET enable_external_access = false; SET lock_configuration = true"
+        )
+
+    def clear(self) -> None:
+        """Empty the file at `lines_path`."""
+        self._lines.truncate(self._lines.seek(0))
+
+    def add(self, block: bytes) -> int:
+        """Append a block to the file at `lines_path`, and return its number of lines."""
+        self._lines.write(to_engine_text(block))
+        if not block.endswith(b"\n"):
+            self._lines.write(b"\n")
+        self._lines.flush()
+        return block.count(b"\n", 0, -1) + 1
+
+    def close(self) -> None:
+        """Free the memory."""
+        self.duck.close()
+        self._lines.close()

@@ -1,0 +1,153 @@
+"""Segments: their names, the parts of a log file that they leave open, and which of them to merge. Pure.
+
+    2026-11-25/1795608000123-1795611599870-41200-0-9f3c1a2b4d5e6f70-0-33554102-5d41402a.parquet
+    day (UTC)  first ms      last ms       records, damaged lines, log file, begin, end, CRC-32 of the file
+
+The log file is named by the digest of its first line, so that it stays the same when it is compressed, moved or imported.
+The suffix is the state: `parquet`, `damaged`, or `gone` for an empty mark that keeps the bytes from being sealed again.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import UTC, date, datetime, timedelta
+from typing import Literal, NamedTuple
+
+Kind = Literal["alerts", "events"]
+KINDS: tuple[Kind, ...] = ("alerts", "events")
+SEALED, DAMAGED, GONE = "parquet", "damaged", "gone"
+WORDS = ".words"
+"""The suffix of the file with a segment's words (`text.words_of`), compressed with zlib. A segment works without it."""
+
+DAY_MS = 86_400_000
+MAX_MS = 9_999_999_999_999
+"""The last time that a name can hold, in the year 2286."""
+NO_END = 1 << 59
+"""The end of a compressed file, whose length is unknown until it is read."""
+SEAL_BYTES = 32 << 20
+"""Open bytes of a log file that are sealed without waiting. Half makes twice as many files; twice lets each search parse
+twice as much JSON."""
+MAX_SEGMENT_BYTES = 112 << 20
+"""Bytes of a log file in one segment. Half makes long searches open twice as many files; twice doubles the memory of
+sealing."""
+MAX_SMALL = 12
+"""Small segments in a row that are merged without waiting. Half rewrites records more often; twice opens more files."""
+
+_NAME = re.compile(
+    r"(\d{13})-(\d{13})-(\d{1,12})-(\d{1,12})-([0-9a-f]{16})-(\d{1,18})-(\d{1,18})-([0-9a-f]{8})\.(parquet|damaged|gone)",
+    re.ASCII,
+)
+
+
+class Segment(NamedTuple):
+    """The records of the bytes from `begin` to `end` of the log file `source`."""
+
+    first_ms: int
+    last_ms: int
+    records: int
+    damaged: int
+    source: str
+    begin: int
+    end: int
+    checksum: str = "00000000"
+    state: str = SEALED
+
+    @property
+    def name(self) -> str:
+        """The name of the file."""
+        return "{:013d}-{:013d}-{}-{}-{}-{}-{}-{}.{}".format(*self)
+
+    @property
+    def sealed(self) -> Segment:
+        """The same segment as it was sealed."""
+        return self._replace(state=SEALED)
+
+    @property
+    def path(self) -> str:
+        """The path below the folder of its kind."""
+        return f"{day_name(self.last_ms)}/{self.name}"
+
+
+def day_name(at_ms: int) -> str:
+    """Return the day in UTC: `2026-11-25`."""
+    return (date(1970, 1, 1) + timedelta(min(max(at_ms, 0), MAX_MS) // DAY_MS)).isoformat()
+
+
+def time_text(at_ms: float) -> str:
+    """Return `2026-11-25T12:00:00Z`."""
+    return datetime.fromtimestamp(min(max(0, at_ms), MAX_MS) / 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def decode_segment(name: str) -> Segment | None:
+    """Return the segment of a file name; None for any other name."""
+    found = _NAME.fullmatch(name)
+    if found is None:
+        return None
+    first, last, records, damaged, source, begin, end, checksum, state = found.groups()
+    return Segment(
+        int(first), int(last), int(records), int(damaged), source, int(begin), int(end), checksum, state
+    )
+
+
+def current(segments: Iterable[Segment]) -> list[Segment]:
+    """Return the sealed segments that count, by log file and position. They never overlap.
+
+    A merged segment replaces its parts from the moment at which it has its name.
+    """
+    found: list[Segment] = []
+    sealed = (each for each in segments if each.state == SEALED)
+    for each in sorted(sealed, key=lambda each: (each.source, each.begin, -each.end, each.checksum)):
+        if not found or found[-1].source != each.source or found[-1].end <= each.begin:
+            found.append(each)
+    return found
+
+
+def by_source(segments: Iterable[Segment]) -> dict[str, list[Segment]]:
+    """Return the segments of each log file."""
+    found: dict[str, list[Segment]] = {}
+    for each in segments:
+        found.setdefault(each.source, []).append(each)
+    return found
+
+
+def gaps(segments: Sequence[Segment], begin: int, end: int) -> list[tuple[int, int]]:
+    """Return the byte ranges from `begin` to `end` that are neither sealed nor deleted. `segments` have one log file."""
+    found = []
+    covering = current(segments) + [each for each in segments if each.state == GONE]
+    for left, right in [*sorted((each.begin, each.end) for each in covering), (end, end)]:
+        if begin < min(left, end):
+            found.append((begin, min(left, end)))
+        begin = max(begin, right)
+    return found
+
+
+def replaced(held: set[Segment], others: set[Segment]) -> list[Segment]:
+    """Return the segments of `held` that are not among `others`, although those have all their records."""
+    of_source = by_source(others)
+    return [each for each in held - others if not gaps(of_source.get(each.source, []), each.begin, each.end)]
+
+
+def lost(segments: Sequence[Segment]) -> list[Segment]:
+    """Return the damaged segments that were not made again."""
+    return [
+        each
+        for each in segments
+        if each.state == DAMAGED
+        and gaps([other for other in segments if other.source == each.source], each.begin, each.end)
+    ]
+
+
+def merges(segments: Iterable[Segment], now_ms: int, max_bytes: int) -> Iterator[list[Segment]]:
+    """Yield the runs of neighbors that should become one segment: full runs, long runs, and those of past days."""
+    for neighbors in by_source(current(segments)).values():
+        runs: list[list[Segment]] = []
+        for each in neighbors:
+            if runs and runs[-1][-1].end == each.begin and each.end - runs[-1][0].begin <= max_bytes:
+                runs[-1].append(each)
+            else:
+                runs.append([each])
+        for run in runs:
+            is_over = run is not runs[-1] or run[-1].last_ms // DAY_MS != now_ms // DAY_MS
+            if len(run) >= (2 if is_over else MAX_SMALL):
+                yield run

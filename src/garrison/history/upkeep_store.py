@@ -1,0 +1,172 @@
+"""Finds the work that the history needs, and deletes old and replaced files. Blocking; needs no DuckDB."""
+
+from __future__ import annotations
+
+import fcntl
+import logging
+import shutil
+from contextlib import suppress
+from pathlib import Path
+
+from garrison.alerts.rotation import EVENT_SPOOL
+from garrison.config.model import HistoryConfig
+from garrison.ground.errors import StoreError
+from garrison.history.folder_store import SegmentFolder, all_folders, locked
+from garrison.history.logs_load import STREAMS, LogFile, log_paths, read_log
+from garrison.history.retention import StoredFile, expired
+from garrison.history.segments import (
+    GONE,
+    KINDS,
+    MAX_SEGMENT_BYTES,
+    SEAL_BYTES,
+    SEALED,
+    WORDS,
+    Segment,
+    by_source,
+    current,
+    lost,
+    merges,
+    time_text,
+)
+
+log = logging.getLogger(__name__)
+
+MERGED_BYTES = {"alerts": MAX_SEGMENT_BYTES, "events": SEAL_BYTES}
+"""Events are many and seldom searched, so only their small segments are written a second time."""
+QUIET_MS = 60_000
+"""A log file is closed after this time without a write and without its link. Half may meet a writer on a slow disk; twice
+keeps sealed events as JSON for longer."""
+
+
+class FolderSurvey:
+    """The segments and log files of one kind at one moment. `faults` names the log files that cannot be read."""
+
+    def __init__(self, folder: SegmentFolder, now_ms: int) -> None:
+        self.folder = folder
+        self._now_ms = now_ms
+        self.segments = folder.segments()
+        self._of_source = by_source(self.segments)
+        self.files: list[LogFile] = []
+        self.faults: list[str] = []
+        for _, path in () if folder.owner else log_paths(folder.logs, folder.kind):
+            try:
+                self.files.append(read_log(path))
+            except StoreError as error:
+                self.faults.append(str(error))
+
+    def open_ranges(self, file: LogFile) -> list[tuple[int, int]]:
+        """Return the byte ranges of a log file that are not sealed."""
+        return file.open_ranges(self._of_source.get(file.source, []))
+
+    def is_closed(self, file: LogFile) -> bool:
+        """Return True when the node no longer writes to the file."""
+        with suppress(FileNotFoundError):
+            if (self.folder.logs / STREAMS[self.folder.kind].link_path).samefile(file.path):
+                return False
+        return abs(self._now_ms - file.changed_ms) >= QUIET_MS
+
+    def due(self, seal_after_s: int) -> list[LogFile]:
+        """Return the log files that should be sealed now, the newest first."""
+        return [file for file in reversed(self.files) if self._is_due(file, seal_after_s)]
+
+    def _is_due(self, file: LogFile, seal_after_s: int) -> bool:
+        ranges = self.open_ranges(file)
+        if not ranges:
+            return False
+        begin, end = ranges[0]
+        if end - begin >= SEAL_BYTES or end != file.size_bytes or self.is_closed(file):
+            return True
+        return abs(self._now_ms - (file.time_at(begin) or 0)) >= seal_after_s * 1000
+
+    def merges(self) -> list[list[Segment]]:
+        """Return the runs of segments that should become one."""
+        return list(merges(self.segments, self._now_ms, MERGED_BYTES[self.folder.kind]))
+
+    def lost(self) -> list[Segment]:
+        """Return the damaged segments that cannot be made again, because their log file is gone."""
+        sources = {file.source for file in self.files}
+        return [each for each in lost(self.segments) if each.source not in sources]
+
+    def since_ms(self) -> int:
+        """Return the time of the oldest record; 0 without one."""
+        times = [each.first_ms for each in current(self.segments) if each.records]
+        oldest = next(
+            (file for file in self.files if file.size_bytes and file.source not in self._of_source), None
+        )
+        if oldest is not None and (first_ms := oldest.time_at(0)):
+            times.append(first_ms)
+        return min(times, default=0)
+
+
+def own_surveys(logs: Path, now_ms: int) -> list[FolderSurvey]:
+    """Return the surveys of this node's alerts and events."""
+    return [FolderSurvey(SegmentFolder(logs, kind), now_ms) for kind in KINDS]
+
+
+def tidy(logs: Path, config: HistoryConfig, now_ms: int) -> None:
+    """Delete replaced files, then the files beyond the limits, and log the latter. Raises `OSError`."""
+    if not config.keeps_events:
+        (logs / EVENT_SPOOL.link_path).unlink(missing_ok=True)
+    surveys = [FolderSurvey(folder, now_ms) for folder in all_folders(logs)]
+    with locked(logs, fcntl.LOCK_EX | fcntl.LOCK_NB) as has_no_reader:
+        for survey in surveys if has_no_reader else ():
+            _remove_replaced(survey)
+    files = [file for survey in surveys for file in _stored(survey)]
+    deleted: dict[tuple[str, str], list[StoredFile]] = {}
+    for file, option in expired(files, config, now_ms, shutil.disk_usage(logs).total).items():
+        _delete(file.path)
+        deleted.setdefault((file.kind, option), []).append(file)
+    for (kind, option), gone in deleted.items():
+        log.log(
+            logging.INFO if option.endswith("<max_age>") else logging.WARNING,
+            "The history deleted the %s from %s to %s (%d files, %d sealed records, %d bytes) because of <history>%s.",
+            kind,
+            time_text(min(each.first_ms for each in gone)),
+            time_text(max(each.last_ms for each in gone)),
+            len(gone),
+            sum(each.records for each in gone),
+            sum(each.size_bytes for each in gone),
+            option,
+        )
+
+
+def _delete(path: Path) -> None:
+    """Delete a file of the spool, or leave the mark of a segment. The rename works on a full disk too."""
+    with suppress(FileNotFoundError):
+        if path.suffix == EVENT_SPOOL.suffix:
+            path.unlink()
+        else:
+            path.with_suffix(WORDS).unlink(missing_ok=True)
+            mark = path.replace(path.with_suffix(f".{GONE}"))
+            mark.unlink()  # an empty new file, because a backup may hold a hard link to the old one
+            mark.touch()
+
+
+def _remove_replaced(survey: FolderSurvey) -> None:
+    folder, sources = survey.folder, {file.source for file in survey.files}
+    needed = {*current(survey.segments), *lost(survey.segments)}
+    for each in survey.segments:
+        is_mark = each.state == GONE and bool(each.source in sources or folder.owner or survey.faults)
+        if each not in needed and not is_mark:
+            folder.remove(each)
+    for file in survey.files if folder.kind == "events" else ():
+        if survey.is_closed(file) and not survey.open_ranges(file):
+            if all(
+                folder.verify(each) for each in needed if each.source == file.source and each.state == SEALED
+            ):
+                file.path.unlink(missing_ok=True)
+
+
+def _stored(survey: FolderSurvey) -> list[StoredFile]:
+    """Return the files that count for the limits. Unsealed events count too, so that a failing sealer fills no disk."""
+    folder, found = survey.folder, []
+    for each in (*current(survey.segments), *lost(survey.segments)):
+        size = folder.size_of(each)
+        found.append(
+            StoredFile(each.last_ms, each.first_ms, folder.kind, size, each.records, folder.path / each.path)
+        )
+    for file in survey.files if folder.kind == "events" else ():
+        if survey.is_closed(file) and survey.open_ranges(file):
+            first_ms = file.time_at(0) or file.changed_ms
+            found.append(StoredFile(file.changed_ms, first_ms, folder.kind, file.size_bytes, 0, file.path))
+    return found
