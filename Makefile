@@ -7,7 +7,7 @@ SIMULATIONS ?= 2000
 # Real log lines, where the reference data lies beside the checkout; else the demo makes its own.
 DEMO_LOG := $(wildcard ../shared/logs/OpenSSH_2k.log)
 
-.PHONY: help demo test chaos losses check format deps lock clean bench-analysis compiled test-compiled bench-compiled
+.PHONY: help demo test chaos losses check format deps lock clean bench-analysis bench-sigma compiled test-compiled bench-compiled
 
 help:
 	@echo "make demo          three managers, agents, alerts, a failover: narrated, ends by itself"
@@ -17,6 +17,7 @@ help:
 	@echo "make losses        a node under every fault with 500 numbered lines a second: a table of what is lost (as root)"
 	@echo "make check         format, lint, strict types, then all tests"
 	@echo "make bench-analysis   events per CPU-second of the analysis, with the reference data beside the checkout"
+	@echo "make bench-sigma   the public Sigma rules on recorded attacks: matches and events per CPU-second"
 	@echo "make compiled      the analysis as native code in build/compiled, and a wheel of it in dist; needs a C compiler"
 	@echo "make test-compiled, make bench-compiled   the tests of the analysis, and its benchmark, on that form"
 	@echo "make deps          Debian packages for the balancer part (as root)"
@@ -47,6 +48,9 @@ check: .venv/.installed
 
 bench-analysis: .venv/.installed
 	@$(PYTHON) -m benchmarks.analysis
+
+bench-sigma: .venv/.installed
+	@$(PYTHON) -m benchmarks.sigma_rules
 
 compiled: .venv/.installed
 	@$(PYTHON) scripts/compiled_form.py

@@ -27,9 +27,11 @@ HOT = {
     "alerts": "data_shape event_spool labels line record render",
     "analysis": "child_index correlation event memory program run state trace window",
     "analysis/decoders": "cjson decode fields plugins predecode",
+    "analysis/modules": "windows_event",
     "analysis/patterns": """combined_search languages linear osmatch osregex osregex_translation pattern
         pcre2_matcher pcre2_pattern prefilter regex_pattern work_limit""",
     "analysis/rules": "conditions description index",
+    "analysis/sigma": "conditions index record run windows_records",
     "channel/protocol": "effects session",
     "ground/limits": "scheduler",
     "wire": "agent_frame agent_message counters event_line",

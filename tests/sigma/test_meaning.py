@@ -3,28 +3,15 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
 
 import yaml
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from garrison.analysis.compile import compile_program
-from garrison.analysis.event import Arrival
-from garrison.analysis.load import load_folder
-from garrison.analysis.run import Analyzer
-from garrison.sigma.convert import Converted, convert
-from garrison.sigma.rule_ids import RuleNumbers
-from garrison.sigma.sources import SourceOptions
-from garrison.sigma.xml import file_text
+from garrison.sigma.convert import SourceOptions
+from tests.sigma.lab import SigmaLab
 from tests.support.plain.sigma import Condition, Item
 
-DECODERS = '<decoder name="json"><prematch>^{\\s*"</prematch><plugin_decoder>JSON_Decoder</plugin_decoder></decoder>\n'
-ROOT = """<group name="root,">
-  <rule id="1" level="0" noalert="1"><category>syslog</category><description>root</description></rule>
-  <rule id="100" level="1"><decoded_as>json</decoded_as><description>all</description></rule>
-</group>
-"""
 FIELDS = ("F0", "F1", "Some.Nested")
 letters = st.text(alphabet="aAbB.\\\\$(", min_size=1, max_size=4)
 plain_value = letters.map(lambda text: text.replace("\\", ""))
@@ -80,7 +67,7 @@ def rules(draw: st.DrawFn) -> tuple[dict[str, tuple[Item, ...]], Condition]:
 events = st.dictionaries(st.sampled_from(FIELDS), plain_value.filter(bool), max_size=3)
 
 
-def as_yaml(selections: dict[str, tuple[Item, ...]], condition: Condition) -> str:
+def as_yaml(number: int, selections: dict[str, tuple[Item, ...]], condition: Condition) -> str:
     detection: dict[str, object] = {"condition": condition.text()}
     for name, found in selections.items():
         detection[name] = (
@@ -88,23 +75,13 @@ def as_yaml(selections: dict[str, tuple[Item, ...]], condition: Condition) -> st
         )
     return yaml.safe_dump(
         {
-            "title": "random",
-            "id": "11111111-2222-4333-8444-555555555555",
+            "title": str(number),
+            "id": f"11111111-2222-4333-8444-{number:012}",
             "logsource": {"product": "any"},
             "level": "high",
             "detection": detection,
         }
     )
-
-
-def analyzer_of(folder: Path, converted: list[Converted]) -> Analyzer:
-    for name in ("decoders", "rules"):
-        (folder / name).mkdir(exist_ok=True)
-    (folder / "decoders/a.xml").write_text(DECODERS)
-    (folder / "rules/0.xml").write_text(ROOT)
-    made = [rule for each in converted for rule in each.rules]
-    (folder / "rules/1.xml").write_text(file_text(["sigma"], made, "test.yml"))
-    return Analyzer(compile_program(load_folder(folder)), host_name=b"gate")
 
 
 def nested(event: dict[str, str]) -> dict[str, object]:
@@ -117,29 +94,14 @@ def nested(event: dict[str, str]) -> dict[str, object]:
     return found
 
 
-@settings(max_examples=120, deadline=None, suppress_health_check=list(HealthCheck))
-@given(rule=rules(), some=st.lists(events, min_size=1, max_size=6))
-def test_alerts_are_what_the_detection_means(
-    tmp_path_factory: object, rule: tuple[dict[str, tuple[Item, ...]], Condition], some: list[dict[str, str]]
+@settings(max_examples=50, deadline=None, suppress_health_check=list(HealthCheck))
+@given(many=st.lists(rules(), min_size=1, max_size=5), some=st.lists(events, min_size=1, max_size=8))
+def test_each_rule_matches_as_its_detection_says(
+    many: list[tuple[dict[str, tuple[Item, ...]], Condition]], some: list[dict[str, str]]
 ) -> None:
-    selections, condition = rule
-    done, refused = convert(
-        as_yaml(selections, condition), SourceOptions(parent="100"), RuleNumbers().number_of
-    )
-    if refused:
-        assert "only negative conditions" in refused[0].reason or "never matches" in refused[0].reason, (
-            refused
-        )
-        return
-    analyzer = analyzer_of(tmp_path_factory.mktemp("sigma"), done)  # type: ignore[attr-defined]
+    texts = [as_yaml(number, *rule) for number, rule in enumerate(many)]
+    lab = SigmaLab(*texts, options=SourceOptions(decoder="json"))
     for event in some:
         log = json.dumps({"z": "z", **nested(event)})
-        verdict = analyzer.analyze(Arrival(queue="1", location=b"/x", message=log.encode(), at=1e9))
-        assert verdict is not None and verdict.rule is not None
-        alerts = verdict.rule.id != 100 and verdict.level > 0
-        assert alerts == condition.holds(selections, event, log), (
-            condition.text(),
-            selections,
-            log,
-            verdict.rule.id,
-        )
+        holds = [condition.holds(selections, event, log) for selections, condition in many]
+        assert lab.titles(log) == [str(number) for number, is_true in enumerate(holds) if is_true]

@@ -29,6 +29,7 @@ from garrison.analysis.event import (
     Event,
     MitreMark,
     RuleInfo,
+    SigmaMatch,
     Verdict,
 )
 
@@ -176,7 +177,15 @@ def rule_object(verdict: Verdict, rule_info: RuleInfo, context: Context) -> dict
     rule.update(_groups(rule_info.groups))
     if names_compliance(verdict, rule_info):
         _add_compliance(rule, verdict.event)
+    if rule_info.matches:
+        rule["sigma"] = [_match_object(match) for match in rule_info.matches]
     return rule
+
+
+def _match_object(match: SigmaMatch) -> dict[str, Any]:
+    """Return one entry of `rule.sigma`. The license of the public rules demands that alerts name the author."""
+    found = {"id": str(match.id), "level": match.level, "description": match.title, "uuid": match.uuid}
+    return {**found, "author": match.author} if match.author else found
 
 
 def names_compliance(verdict: Verdict, rule_info: RuleInfo) -> bool:

@@ -115,6 +115,9 @@ def alert_text(verdict: Verdict, alert_id: str, when: bytes, labels: Labels = ()
         lines += (_line(name) + b": " + _lines(text) for name, text in event.dynamic if text)
     else:
         lines += _integrity_lines(event.extra)
+    for match in rule.matches:
+        text = f"sigma.{match.id}: level {match.level}: {match.title}"
+        lines.append(_line((f"{text} ({match.author})" if match.author else text).encode()))
     lines += map(_log_lines, verdict.previous)
     return LINE_END.join(lines) + TEXT_END
 

@@ -146,7 +146,7 @@ def triggers(
     """Return True when the response belongs to the rule; `group_test` is the response's test of groups, if any."""
     if rule_info.level == 0 or not rule_info.allows_response:
         return False
-    if rule_info.id in response.rules_id:
+    if rule_info.id in response.rules_id or any(each.id in response.rules_id for each in rule_info.matches):
         return True
     if response.level and group_test is not None:
         return rule_info.level >= response.level and group_test(rule_info.groups)

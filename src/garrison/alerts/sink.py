@@ -77,8 +77,9 @@ class AlertSink(OutputBuffers):
         if self._clock.monotonic() >= self._rotation_due_s:
             self._rotate(self._clock.now())
         event = verdict.event
-        is_alert, is_kept = verdict.is_alert and verdict.level > 0, self._is_archiving and is_archived(event)
-        if self._firewall is not None and event.category == "firewall":
+        is_alert = verdict.is_alert and verdict.level > 0
+        is_kept = self._is_archiving and is_archived(event) and not verdict.is_sigma
+        if self._firewall is not None and event.category == "firewall" and not verdict.is_sigma:
             self._write_firewall(self._firewall, event)
         if not (is_alert or is_kept):
             return None

@@ -13,6 +13,8 @@ from garrison.analysis.program import DecoderForest, Program, Rule
 from garrison.analysis.rules import cdb
 from garrison.analysis.rules.index import index_tree
 from garrison.analysis.rules.tree import TreeBuilder
+from garrison.analysis.sigma.compile import shared_ids
+from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.analysis.source import Source
 from garrison.ground.errors import Fault, RuleError
 
@@ -43,16 +45,20 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
     lists = {name: cdb.read_list(text) for name, text in source.lists.items()}
     tree = TreeBuilder(source.thresholds, names | missing, lists)
     largest = 0
-    for file in source.rules:
+    sigma_sets = tuple(file for file in source.rules if file.path.endswith(SET_SUFFIX))
+    for file in (each for each in source.rules if each not in sigma_sets):
         rules, report = parsed.rules(file)
         tree.note_missing(report.broken)
         for rule in rules:
             tree.add(rule, report)
             largest = max(largest, rule.frequency or 0)
         faults += report.in_order
+    sigma = parsed.sigma(sigma_sets, source.thresholds, filters=filters)
+    faults += sigma.faults
     if any(not fault.is_warning for fault in faults):
         raise RuleError(faults)
     tree.link()
+    faults += shared_ids(sigma, {rule.info.id for rule in tree.rules})
     prefilter = None
     if filters:
         prefilter = _build_prefilter(forest.forest(), tree.rules)
@@ -67,6 +73,7 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
         log_alert_level=source.thresholds.log_alert_level,
         decoder_names=names,
         lists=lists,
+        sigma=sigma,
         warnings=tuple(faults),
     )
 

@@ -173,6 +173,17 @@ class MitreMark:
     pairs: tuple[tuple[bytes, bytes], ...] = ()
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SigmaMatch:
+    """One matching Sigma rule. `id` is its number in alerts, `uuid` its id in Sigma; `author` may be empty."""
+
+    id: int
+    level: int
+    title: str
+    uuid: str
+    author: str
+
+
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class RuleInfo:
     """A rule, as outputs see it. `groups` is the raw comma list, `sshd,pci_dss_10.2.4,`.
@@ -198,6 +209,8 @@ class RuleInfo:
     cve: bytes | None = None
     info: bytes | None = None
     mitre: MitreMark | None = None
+    matches: tuple[SigmaMatch, ...] = ()
+    """All Sigma rules that matched the event, the highest level first; empty for a rule of the tree."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False, init=False)
@@ -218,6 +231,8 @@ class Verdict:
     is_recorded: bool = False
     is_alert: bool = False
     is_mailed: bool = False
+    sigma: Verdict | None = None
+    """The verdict of the Sigma rules on the same event, which is a separate alert; None if none matched."""
 
     def __init__(
         self,
@@ -231,6 +246,7 @@ class Verdict:
         is_recorded: bool = False,
         is_alert: bool = False,
         is_mailed: bool = False,
+        sigma: Verdict | None = None,
     ) -> None:
         self.event = event
         self.rule = rule
@@ -241,6 +257,12 @@ class Verdict:
         self.is_recorded = is_recorded
         self.is_alert = is_alert
         self.is_mailed = is_mailed
+        self.sigma = sigma
+
+    @property
+    def is_sigma(self) -> bool:
+        """True for the second verdict of an event. Archives skip it, because they already have the event."""
+        return self.rule is not None and bool(self.rule.matches)
 
     @property
     def level(self) -> int:

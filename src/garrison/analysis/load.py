@@ -1,6 +1,7 @@
 """Reads the files of a ruleset from disk, in the order of spec/analysis.md 4.
 
 `load_ruleset` reads the files that a node's `<ruleset>` names; `load_folder` reads a folder that holds a whole ruleset.
+Sets of Sigma rules are read from every folder of rules, whatever its pattern.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from typing import Any
 
 from garrison.analysis.patterns.languages import RegexPattern
 from garrison.analysis.patterns.osregex import BadOsRegex
+from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.analysis.source import Source, SourceFile, Thresholds
 from garrison.config.model import AlertsConfig, FolderConfig, RulesetConfig
 from garrison.ground.errors import Fault, RuleError
@@ -94,7 +96,8 @@ def _files(folder: Path, settings: dict[str, Any], kind: str, faults: list[Fault
     left_out = set(map(str, settings.get(f"{kind}_exclude", [])))
     found: list[Path] = []
     for name in settings.get(f"{kind}_dirs", [f"{kind}s"]):
-        inside = (folder / str(name)).glob("*.xml")
+        suffixes = (".xml", SET_SUFFIX) if kind == "rule" else (".xml",)
+        inside = (path for suffix in suffixes for path in (folder / str(name)).glob(f"*{suffix}"))
         found += [path for path in inside if path.name not in left_out and not path.name.startswith(".")]
     return _read_all(found, faults)
 
@@ -187,9 +190,9 @@ def _selected(
             continue
         for path in sorted((root / folder.path).iterdir()):
             name = f"{folder.path}/{path.name}"
-            wanted = (
-                pattern.test(name.encode("utf-8", "surrogateescape")) and not {name, path.name} & left_out
-            )
+            is_set = kind == "rules" and name.endswith(SET_SUFFIX)
+            fits = is_set or pattern.test(name.encode("utf-8", "surrogateescape"))
+            wanted = fits and not {name, path.name} & left_out
             if wanted and path.is_file() and not path.name.startswith("."):
                 paths.append(path)
     return paths

@@ -14,7 +14,9 @@ from garrison.analysis.decoders.file import DecoderText, read_decoder_file
 from garrison.analysis.fault_report import FaultReport
 from garrison.analysis.rules.file import read_rule_file
 from garrison.analysis.rules.text import RuleText
-from garrison.analysis.source import SourceFile
+from garrison.analysis.sigma.compile import compile_sigma
+from garrison.analysis.sigma.program import SigmaProgram
+from garrison.analysis.source import SourceFile, Thresholds
 
 MAX_BYTES = 16 << 20
 """Cached text. The stock ruleset has 2.5 MB. Halved: three versions still fit; doubled: more memory without a gain."""
@@ -29,6 +31,7 @@ class ParsedFiles:
         self._max_bytes = max_bytes
         self._bytes = 0
         self._kept: OrderedDict[tuple[str, SourceFile], tuple[Any, FaultReport]] = OrderedDict()
+        self._sigma: tuple[object, SigmaProgram] = (None, SigmaProgram())
 
     def decoders(self, file: SourceFile) -> tuple[list[DecoderText], FaultReport]:
         """Return the decoders and the faults of a file."""
@@ -50,6 +53,14 @@ class ParsedFiles:
             report = FaultReport(file.path)
             found = self._keep("rules", file, read_rule_file(file.text, report), report)
         return found[0], _copied(found[1])
+
+    def sigma(self, files: tuple[SourceFile, ...], thresholds: Thresholds, *, filters: bool) -> SigmaProgram:
+        """Return the program of the Sigma sets. The last one is kept, so that a change of other files reuses it."""
+        key, program = self._sigma
+        if key not in ((files, thresholds, True), (files, thresholds, filters)):
+            program = compile_sigma(files, thresholds, filters=filters)
+            self._sigma = (files, thresholds, filters), program
+        return program
 
     def _get(self, kind: str, file: SourceFile) -> tuple[Any, FaultReport] | None:
         found = self._kept.pop((kind, file), None)

@@ -15,6 +15,7 @@ from garrison.analysis.child_index import ChildIndex
 from garrison.analysis.event import DecoderInfo, Event, RuleInfo
 from garrison.analysis.patterns.languages import Pattern
 from garrison.analysis.patterns.prefilter import NO_PREFILTER, Prefilter
+from garrison.analysis.sigma.program import SigmaProgram
 from garrison.ground.errors import Fault
 
 AFTER_PARENT: Final = "after_parent"
@@ -181,4 +182,10 @@ class Program:
     log_alert_level: int = 3
     decoder_names: frozenset[bytes] = frozenset()
     lists: Mapping[str, Mapping[bytes, bytes]] = field(default_factory=dict)
+    sigma: SigmaProgram = field(default_factory=SigmaProgram)
     warnings: tuple[Fault, ...] = ()
+
+    @property
+    def rule_count(self) -> int:
+        """The number of all rules: those of the tree and Sigma rules."""
+        return len(self.rules) + len(self.sigma.rules)

@@ -1,6 +1,7 @@
 """The analysis of events with a program. Pure, except for the state that the analyzer keeps between events.
 
     arrival ─▶ cut the syslog header ─▶ decoders ─▶ accumulator ─▶ rule tree ─▶ verdict
+                                                                └▶ Sigma rules ─▶ verdict.sigma
 
 The rule tree is searched depth first. The first matching branch wins, and its deepest matching rule is the answer.
 Source: spec/analysis.md 1, 2, 11, 13.
@@ -23,6 +24,7 @@ from garrison.analysis.modules.dispatch import Decode
 from garrison.analysis.modules.module_json import NoEvent
 from garrison.analysis.patterns.work_limit import WORK_LIMIT
 from garrison.analysis.program import DecoderNode, Program, Rule, RuleNode
+from garrison.analysis.sigma.run import SigmaMatcher
 from garrison.analysis.state import State, new_state
 
 NOT_FOR_RULES: Final = frozenset("5u")
@@ -64,6 +66,7 @@ class Analyzer:
         self._is_log_test = is_log_test
         self._decoding = Decoding(program.decoders)
         self._scanner = program.prefilter.scanner() if program.prefilter and not tries_all else None
+        self._sigma = SigmaMatcher(program.sigma, tries_all=tries_all) if program.sigma.rules else None
         self.state = state or new_state(program, memory_size)
         self._fired = self.state.fired
         self._rules_by_id: dict[int, Rule] | None = None
@@ -94,6 +97,9 @@ class Analyzer:
         """Run the second half of `analyze`: rules and memory."""
         WORK_LIMIT.begin()
         verdict = self._apply_rules(decoded)
+        event = decoded.event
+        if self._sigma is not None and event.queue not in ARCHIVED_ONLY and event.category != FORWARDED:
+            verdict.sigma = self._sigma.verdict(event, self.state.sigma)
         if WORK_LIMIT.end() or decoded.is_cut_short:
             self.state.unfinished += 1
         return verdict
@@ -296,6 +302,7 @@ class Analyzer:
         local = time.localtime(at)
         self.state.hour_ends_at = float(int(at) - local.tm_min * 60 - local.tm_sec + 3_600)
         self._fired[:] = [0] * len(self._fired)
+        self.state.sigma.fired.clear()
 
     @property
     def forgotten(self) -> int:

@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from garrison.analysis.memory import Accumulator, Differences, FirstSeenLines
 from garrison.analysis.modules.dispatch import ModuleMemory
 from garrison.analysis.program import Program, Rule
+from garrison.analysis.sigma.run import SigmaMemory
 from garrison.analysis.window import EarlierEvents
 
 
@@ -35,6 +36,7 @@ class State:
     differences: Differences = field(default_factory=Differences)
     accumulator: Accumulator = field(default_factory=Accumulator)
     modules: ModuleMemory = field(default_factory=ModuleMemory)
+    sigma: SigmaMemory = field(default_factory=SigmaMemory)
     hour_ends_at: float = 0.0
     unfinished: int = 0
     """Events whose patterns were not fully searched, because they took too long."""
@@ -45,7 +47,7 @@ class State:
     def forgotten(self) -> Mapping[str, int]:
         """Return how many entries of each kind were dropped to bound memory and time."""
         return {
-            "events": self.earlier.forgotten,
+            "events": self.earlier.forgotten + self.sigma.groups.forgotten,
             "first_seen": self.first_seen.forgotten,
             "differences": self.differences.forgotten,
             "accumulated": self.accumulator.forgotten,
@@ -88,6 +90,7 @@ def transferred(state: State, old: Program, new: Program, memory_size: int) -> S
         differences=state.differences,
         accumulator=state.accumulator,
         modules=state.modules,
+        sigma=state.sigma,
         hour_ends_at=state.hour_ends_at,
         unfinished=state.unfinished,
     )

@@ -24,7 +24,7 @@ from garrison.analysis.load import load_folder, load_ruleset
 from garrison.analysis.program import Program
 from garrison.cli.ruleset.logtest_client import LocalLogTest, LogTestClient, NodeLogTest, NodeUnavailable
 from garrison.cli.ruleset.logtest_jsonl import answer_lines
-from garrison.cli.ruleset.logtest_phases import expected_fields, phases_text, warnings_text
+from garrison.cli.ruleset.logtest_phases import expected_fields, phases_text, sigma_text, warnings_text
 from garrison.cluster.control.client import find_home
 from garrison.config.load import load_manager
 from garrison.ground import version
@@ -189,6 +189,8 @@ class LogTestPrompt:
         if warnings := warnings_text(data.get("messages", [])):
             self._print(warnings)
         self._print(phases_text(data["output"], alert=data["alert"], debug=data.get("rules_debug")))
+        if "sigma" in data:
+            self._print(sigma_text(data["sigma"]))
         if "explain" in data:
             self._print(
                 "\n**Explanation:\n" + "\n".join(f"\t{line}" if line else "" for line in data["explain"])

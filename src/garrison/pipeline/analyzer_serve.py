@@ -47,7 +47,7 @@ class RulesetReloader:
         )
         self.analyzer = self._made(self.program, state)
         self.swap: Callable[[Analyzer], None] = lambda analyzer: None
-        log.info("Ruleset loaded: %d rules; the analysis is %s", len(self.program.rules), build_form())
+        log.info("Ruleset loaded: %d rules; the analysis is %s", self.program.rule_count, build_form())
 
     def _made(self, program: Program, state: State) -> Analyzer:
         size = self._config.global_.memory_size
@@ -71,7 +71,7 @@ class RulesetReloader:
     @property
     def rules(self) -> int:
         """Number of loaded rules."""
-        return len(self.program.rules)
+        return self.program.rule_count
 
     def forgotten(self) -> Mapping[str, int]:
         """Number of entries that the full memory dropped, by kind."""
@@ -111,7 +111,7 @@ class RulesetReloader:
             self.program = program
             self.analyzer = self._made(program, state)
             self.swap(self.analyzer)
-        log.info("Ruleset reloaded: %d rules", len(program.rules))
+        log.info("Ruleset reloaded: %d rules", program.rule_count)
         return True
 
     # -- the saved memory

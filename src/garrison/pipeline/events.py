@@ -156,6 +156,8 @@ class EventPipeline:
         events = [(arrival, verdict) for arrival, verdict in zip(arrivals, verdicts, strict=True) if verdict]
         for _, verdict in events:
             self._write(verdict)
+            if verdict.sigma is not None:
+                self._write(verdict.sigma, verdict)
         self._outputs.spool(events)
         self._outputs.note_analyzed(self.received)
 
@@ -180,11 +182,11 @@ class EventPipeline:
                 log.exception("An event could not be analyzed.")
         return done
 
-    def _write(self, verdict: Verdict) -> None:
+    def _write(self, verdict: Verdict, earlier: Verdict | None = None) -> None:
         line = self._outputs.write(verdict)
         if line is not None:
             self.alerts += 1
             if self.heard_by is not None:
                 self.heard_by(verdict.level, line)
         if self._orders is not None:
-            self._orders.consider(verdict, line)
+            self._orders.consider(verdict, line, earlier)

@@ -2,7 +2,7 @@
 
     {"command": "log_processing", "parameters": {"event": ..., "log_format": ..., "location": ..., "token"?, "options"?}}
     {"command": "remove_session", "parameters": {"token": ...}}
-        ->  {"error": 0, "data": {"messages"?, "token", "output", "rules_debug"?, "alert", "codemsg"}}
+        ->  {"error": 0, "data": {"messages"?, "token", "output", "rules_debug"?, "sigma"?, "alert", "codemsg"}}
         or  {"message": "(7306): ...", "error": 3, "data": {}}
 
 A session is a ruleset with its own memory. Two options are not in the reference: `options.explain` adds the lines of
@@ -20,7 +20,7 @@ from typing import Any
 
 from garrison.alerts.record import Context, log_test_object
 from garrison.analysis.decoders import cjson
-from garrison.analysis.event import Arrival
+from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.explain import explain_lines, explain_values
 from garrison.analysis.program import Program
 from garrison.analysis.trace import TracingAnalyzer, debug_lines
@@ -182,6 +182,11 @@ def failure(code: int, message: str) -> dict[str, Any]:
     return reply
 
 
+def sigma_answer(verdict: Verdict, context: Context, at: float) -> dict[str, Any]:
+    """The member `sigma` of a reply: `alert` and `output` for the verdict of the Sigma rules."""
+    return {"alert": verdict.is_alert, "output": log_test_object(verdict, context, f"{int(at)}.0")}
+
+
 def too_long() -> dict[str, Any]:
     """The reply to a request of more than MAX_REQUEST_BYTES."""
     return failure(TOO_LONG, "(7315): Failure to receive message: size is bigger than expected")
@@ -291,6 +296,8 @@ class LogTestSessions:
             data["explain"] = explain_lines(verdict, trace)
         if request.wants_trace:
             data["trace"] = explain_values(verdict, trace)
+        if verdict.sigma is not None:
+            data["sigma"] = sigma_answer(verdict.sigma, self._context, at)
         data["alert"] = verdict.is_alert
         data["codemsg"] = int(any(text.startswith("WARNING") for text in data.get("messages", ())))
         return {"error": 0, "data": data}

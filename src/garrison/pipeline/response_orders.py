@@ -52,9 +52,14 @@ class RuleOrders:
         cluster = config.cluster
         self._responses = Responses(config.responding, cluster.node_name if cluster.present else "")
 
-    def consider(self, verdict: Verdict, alert: bytes | None) -> None:
-        """Orders the responses to a verdict. `alert` is its line if one was written."""
+    def consider(self, verdict: Verdict, alert: bytes | None, earlier: Verdict | None = None) -> None:
+        """Orders the responses to a verdict. `alert` is its line if one was written.
+
+        A response to the `earlier` verdict of the same event is not ordered again.
+        """
         ordered = self._responses.of(verdict)
+        if earlier is not None:
+            ordered = tuple(each for each in ordered if each not in self._responses.of(earlier))
         if not ordered:
             return
         agent, now = verdict.event.agent_id.decode("latin-1"), self._clock.monotonic()

@@ -1,244 +1,211 @@
-"""Converts the Sigma rules of one file. Pure: text in, rules and refusals out.
+"""Converts Sigma rules from YAML into a set for the nodes. Pure: texts in, rules and refusals out.
 
-A rule below a matching rule can handle its exceptions. It has level 0, so it raises no alert. The remaining
-alternatives
-are repeated below the exception. So an event raises an alert exactly if the condition holds:
-
-    A and not B, or C          rule 1: A            level 12
-                                 rule 2: B          level 0
-                                   rule 3: C        level 12
-                               rule 4: C            level 12
+All files are converted together, because correlations and filters name rules of other files.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Any
 
+import msgspec
+import yaml
 from sigma.collection import SigmaCollection
-from sigma.correlations import (
-    SigmaCorrelationConditionOperator,
-    SigmaCorrelationRule,
-    SigmaCorrelationType,
-)
+from sigma.correlations import SigmaCorrelationRule
 from sigma.exceptions import SigmaError
+from sigma.filters import SigmaFilter
 from sigma.rule import SigmaRule
-from yaml import YAMLError
 
-from garrison.analysis.patterns.languages import PCRE2, compile_pattern
-from garrison.analysis.patterns.osregex import BadOsRegex
-from garrison.sigma.formula import (
-    MAX_PATTERN_BYTES,
-    Conjunction,
-    FieldTest,
-    NotExpressible,
-    SigmaAlternative,
-    alternatives,
-)
-from garrison.sigma.rule_reader import SigmaDetails, details_of, formula_of
-from garrison.sigma.silent_parents import PARENT_IDS
-from garrison.sigma.sources import SourceOptions, mapping_of
-from garrison.sigma.xml import RuleElement
+from garrison.analysis.sigma.compile import in_counting_order
+from garrison.analysis.sigma.conditions import MAX_DEPTH, TOO_DEEP, compile_formula
+from garrison.analysis.sigma.model import ConvertedRule, CorrelationLogic, DetectionLogic
+from garrison.analysis.sigma.sources import DECODER_SOURCE, SOURCES, fields_of
+from garrison.analysis.source import SourceFile
+from garrison.ground.log import printable
+from garrison.sigma.correlation import correlation_of
+from garrison.sigma.formula import NotExpressible, formula_of, missing_fields
 
-MAX_RULES = 100
-"""Rules from one Sigma rule. Halved: long conditions are refused; doubled: one Sigma rule may slow down the analysis."""
+LEVELS = {"INFORMATIONAL": 3, "LOW": 5, "MEDIUM": 8, "HIGH": 12, "CRITICAL": 14}
+"""Our levels for Sigma's. A rule without a level counts as medium."""
 
-MAX_FREQUENCY, MAX_TIMEFRAME_S = 9_999, 99_999
-_FIELD = re.compile(r"[A-Za-z0-9_.@:-]{1,128}")
-_SAME = {"url": "same_url", "id": "same_id", "user": "same_user", "protocol": "same_protocol"}
+MAX_FILE_BYTES = 1 << 20
+"""Halved: a file with many rules is refused; doubled: a wrong file takes more memory and time."""
+MAX_TEXT = 300
+"""Characters of a title, an author or a reason. Halved: lists of authors are cut; doubled: alerts grow."""
 
-NumberOf = Callable[[str, int], int]
-"""Returns the id of the n-th rule from a Sigma rule; the same in every conversion."""
+_TECHNIQUE = re.compile(r"attack\.(t[0-9]{4}(?:\.[0-9]{3})?)", re.IGNORECASE)
+_SafeLoader: Any = yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader
+_CANONICAL = re.compile(r"true|false|-?(?:0|[1-9][0-9]*)(?:\.0|\.[0-9]*[1-9])?", re.IGNORECASE)
+_WRONG_TYPE = (TypeError, LookupError, AttributeError, OverflowError)
+"""pySigma uses some members without checking their types."""
+_WRONG_INPUT = (SigmaError, yaml.YAMLError, ValueError, RecursionError, *_WRONG_TYPE)
+
+_Parsed = SigmaRule | SigmaCorrelationRule
+
+
+class _RuleLoader(_SafeLoader):  # type: ignore[misc]
+    """Keeps `0x1010`, `0755` and `no` as texts, as logs have them. YAML would read 4112, 493 and false."""
+
+    def resolve(self, kind: type, value: str, implicit: object) -> str:
+        tag: str = super().resolve(kind, value, implicit)
+        is_rewritten = tag.endswith((":int", ":float", ":bool")) and not _CANONICAL.fullmatch(value)
+        return "tag:yaml.org,2002:str" if is_rewritten else tag
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SourceOptions:
+    """The operator's choices: the decoder whose events all rules test, and other names for Sigma's fields."""
+
+    decoder: str | None = None
+    names: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UnconvertedRule:
-    """A Sigma rule that was not converted."""
+    """A refused rule, or a refused file without `title`. `title` and `reason` are printable."""
 
-    title: str
-    identity: str
+    path: str
     reason: str
+    title: str = ""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Converted:
-    """The result for one Sigma rule. `warnings` describe conditions that the operator must check."""
+@dataclass(slots=True)
+class Conversion:
+    """The converted rules by their ids in Sigma, the files that they came from, and the refusals."""
 
-    details: SigmaDetails
-    rules: tuple[RuleElement, ...]
-    warnings: tuple[str, ...] = ()
+    rules: dict[str, ConvertedRule] = field(default_factory=dict)
+    paths: dict[str, str] = field(default_factory=dict)
+    refused: list[UnconvertedRule] = field(default_factory=list)
 
 
 def convert(
-    text: str, options: SourceOptions, number_of: NumberOf
-) -> tuple[list[Converted], list[UnconvertedRule]]:
-    """Return the converted and the refused Sigma rules of one YAML text. A syntax error counts as a refusal."""
-    try:
-        collection = SigmaCollection.from_yaml(text, collect_errors=True)
-        collection.resolve_rule_references()
-    except (SigmaError, RecursionError) as error:
-        return [], [UnconvertedRule(title="", identity="", reason=f"invalid Sigma rule: {_words(error)}")]
-    except (ValueError, TypeError, KeyError, AttributeError):
-        # pySigma uses some members without checking their types.
-        reason = "invalid Sigma rule: a member has the wrong type"
-        return [], [UnconvertedRule(title="", identity="", reason=reason)]
-    except YAMLError as error:
-        return [], [UnconvertedRule(title="", identity="", reason=f"invalid YAML: {_words(error)}")]
-    done: list[Converted] = []
-    refused: list[UnconvertedRule] = []
-    for rule in collection.rules:
+    files: Iterable[SourceFile], options: SourceOptions, number_of: Callable[[str], int]
+) -> Conversion:
+    """Return the conversion of YAML files. `number_of` gives our id for an id in Sigma."""
+    result = Conversion()
+    parsed, filters = _parse_all(files, result.refused)
+    uuids: dict[str, set[str]] = {}
+    for _, rule in parsed:
+        for name in (str(rule.id), str(rule.name or rule.id)):
+            uuids.setdefault(name, set()).add(str(rule.id))
+    for path, rule in parsed:
+        uuid = str(rule.id)
         try:
-            done.append(_convert_one(rule, options, number_of))
-        except (NotExpressible, SigmaError, RecursionError) as error:
-            refused.append(
-                UnconvertedRule(
-                    title=str(rule.title or ""), identity=str(rule.id or ""), reason=_words(error)
-                )
-            )
-    refused += [UnconvertedRule(title="", identity="", reason=_words(fault)) for fault in collection.errors]
-    if not done and not refused:
-        refused.append(UnconvertedRule(title="", identity="", reason="the file contains no rule"))
-    return done, refused
+            _check(rule, result.paths)
+            if isinstance(rule, SigmaRule):
+                made = _converted(rule, _detection(rule, filters, options), number_of)
+            else:
+                made = _converted(rule, correlation_of(rule, uuids, options.names), number_of)
+        except _WRONG_INPUT as error:
+            result.refused.append(UnconvertedRule(path=path, title=_plain(rule.title), reason=_reason(error)))
+        else:
+            result.rules[uuid], result.paths[uuid] = made, path
+    _refuse_unfounded(result)
+    return result
 
 
-def _words(error: BaseException) -> str:
-    if isinstance(error, RecursionError):
-        return "the condition has too many nested levels"
-    return " ".join(str(error).split())[:300] or type(error).__name__
+def _parse_all(
+    files: Iterable[SourceFile], refused: list[UnconvertedRule]
+) -> tuple[list[tuple[str, _Parsed]], list[SigmaFilter]]:
+    rules: list[tuple[str, _Parsed]] = []
+    filters: list[SigmaFilter] = []
+    for file in files:
+        try:
+            collection = _parse(file.text)
+        except _WRONG_INPUT as error:
+            refused.append(UnconvertedRule(path=file.path, reason=_reason(error)))
+            continue
+        rules += [(file.path, rule) for rule in collection.rules]
+        filters += [each for each in collection.filters if not each.errors]
+        of_rules = {id(fault) for rule in collection.rules for fault in rule.errors}
+        others = (fault for fault in collection.errors if id(fault) not in of_rules)
+        refused += [UnconvertedRule(path=file.path, reason=_reason(fault)) for fault in others]
+    return rules, filters
 
 
-def _convert_one(
-    rule: SigmaRule | SigmaCorrelationRule, options: SourceOptions, number_of: NumberOf
-) -> Converted:
-    if rule.errors:
-        raise NotExpressible("; ".join(_words(error) for error in rule.errors))
-    details = details_of(rule)
-    if isinstance(rule, SigmaCorrelationRule):
-        return _correlation(rule, details, options, number_of)
-    source = rule.logsource
-    mapping = mapping_of(source.product, source.category, source.service, options)
-    builder = _SigmaRuleBuilder(details, number_of)
-    parent = mapping.parent
-    if options.is_first and options.parent is None:
-        parent = (("if_sid", str(PARENT_IDS[parent])),)
-    builder.add(parent, alternatives(formula_of(rule, mapping)))
-    warnings = []
-    if not any(made.level for made in builder.rules):
-        raise NotExpressible("its condition never matches")
-    if source.definition:
-        warnings.append(f"the log source requires: {source.definition[:200]}")
-    return Converted(details=details, rules=tuple(builder.rules), warnings=tuple(warnings))
-
-
-class _SigmaRuleBuilder:
-    """Creates the rules of one Sigma rule, in their order in the file."""
-
-    def __init__(self, details: SigmaDetails, number_of: NumberOf) -> None:
-        self.rules: list[RuleElement] = []
-        self._details = details
-        self._number_of = number_of
-
-    def add(self, parent: tuple[tuple[str, str], ...], wanted: tuple[SigmaAlternative, ...]) -> None:
-        """Add rules below `parent` that raise an alert for the first matching alternative."""
-        for place, alternative in enumerate(wanted):
-            if not alternative.positive:
-                raise NotExpressible("an alternative has only negative conditions")
-            made = self._rule(parent, alternative.positive, self._details.level, self._details.title)
-            below = (("if_sid", str(made.id)),)
-            for exclusion in alternative.exclusions:
-                exception = self._rule(below, exclusion, 0, f"{self._details.title}: exception")
-                left = tuple(each for each in wanted[place + 1 :] if not _is_excluded(each, exclusion))
-                self.add((("if_sid", str(exception.id)),), left)
-
-    def _rule(
-        self, parent: tuple[tuple[str, str], ...], tests: tuple[FieldTest, ...], level: int, description: str
-    ) -> RuleElement:
-        if len(self.rules) >= MAX_RULES:
-            raise NotExpressible(f"it needs more than {MAX_RULES} rules")
-        for test in tests:
-            _check(test)
-        rule = RuleElement(
-            id=self._number_of(self._details.identity, len(self.rules)),
-            level=level,
-            parent=parent,
-            tests=tests,
-            description=description,
-            note=self._details.note,
-            techniques=self._details.techniques if level else (),
-            groups=(group_of(self._details.identity),) if level else (),
-        )
-        self.rules.append(rule)
-        return rule
-
-
-def _is_excluded(alternative: SigmaAlternative, held: Conjunction) -> bool:
-    """Return True if the tests that hold already exclude the alternative, so that it needs no rule."""
-    return any(set(exclusion) <= set(held) for exclusion in alternative.exclusions)
-
-
-def group_of(identity: str) -> str:
-    """Return the group of one Sigma rule's results; correlations count it."""
-    return f"sigma_{identity}"
-
-
-def _check(test: FieldTest) -> None:
-    if test.field is not None and not _FIELD.fullmatch(test.field):
-        raise NotExpressible(f"the field name '{test.field[:60]}' is not allowed in a rule")
-    if len(test.pattern.encode()) > MAX_PATTERN_BYTES:
-        raise NotExpressible(f"a pattern is longer than {MAX_PATTERN_BYTES} bytes")
-    try:
-        compile_pattern(test.pattern.encode(), PCRE2)
-    except BadOsRegex as error:
-        raise NotExpressible(f"an expression is invalid in PCRE2: {_words(error)}") from error
-
-
-def _correlation(
-    rule: SigmaCorrelationRule, details: SigmaDetails, options: SourceOptions, number_of: NumberOf
-) -> Converted:
-    """Return the composite rule of an event count. Other correlations are refused."""
-    if rule.type is not SigmaCorrelationType.EVENT_COUNT:
-        raise NotExpressible(f"rules support no correlation of the type {rule.type.name.lower()}")
-    frequency = _frequency(rule)
-    if not 1 <= rule.timespan.seconds <= MAX_TIMEFRAME_S:
-        raise NotExpressible(f"the time span is not between 1 and {MAX_TIMEFRAME_S} seconds")
-    bases = [reference.rule for reference in rule.rules or []]
-    if len(bases) != 1:
-        raise NotExpressible("the correlation counts the events of several rules")
-    base = bases[0]
-    if not isinstance(base, SigmaRule) or base.id is None:
-        raise NotExpressible("the correlation needs a plain rule with an id")
-    if rule.aliases.aliases:
-        raise NotExpressible("the correlation uses aliases for fields")
-    source = base.logsource
-    mapping = mapping_of(source.product, source.category, source.service, options)
-    same = tuple(_same(mapping.name_of(name)) for name in rule.group_by or ())
-    made = RuleElement(
-        id=number_of(details.identity, 0),
-        level=details.level,
-        parent=(("if_matched_group", group_of(str(base.id))),),
-        description=details.title,
-        attributes=(("frequency", str(frequency)), ("timeframe", str(rule.timespan.seconds))),
-        elements=(("global_frequency", ""), *same),
-        techniques=details.techniques,
-        groups=(group_of(details.identity),),
-        note=details.note,
+def _parse(text: bytes) -> SigmaCollection:
+    if len(text) > MAX_FILE_BYTES:
+        raise NotExpressible(f"the file is longer than {MAX_FILE_BYTES} bytes")
+    depth = 0
+    for step in yaml.parse(text, _RuleLoader):
+        depth += isinstance(step, yaml.CollectionStartEvent) - isinstance(step, yaml.CollectionEndEvent)
+        if depth > MAX_DEPTH:
+            raise NotExpressible("the file has too many nested levels")
+    documents = [each for each in yaml.load_all(text, _RuleLoader) if each is not None]
+    if not documents:
+        raise NotExpressible("the file contains no rule")
+    return SigmaCollection.from_dicts(
+        documents, collect_errors=True, collect_filters=True, resolve_references=False
     )
-    warnings = () if rule.generate else ("the counted rule also raises its own alerts",)
-    return Converted(details=details, rules=(made,), warnings=warnings)
 
 
-def _frequency(rule: SigmaCorrelationRule) -> int:
-    condition = rule.condition
-    operator, count = getattr(condition, "op", None), getattr(condition, "count", None)
-    if operator is SigmaCorrelationConditionOperator.GT and isinstance(count, int):
-        count += 1
-    elif operator is not SigmaCorrelationConditionOperator.GTE or not isinstance(count, int):
-        raise NotExpressible("the correlation has no minimum number of events")
-    if not 3 <= count <= MAX_FREQUENCY:
-        raise NotExpressible(f"rules count 3 to {MAX_FREQUENCY} events, not {count}")
-    return count
+def _check(rule: _Parsed, paths: Mapping[str, str]) -> None:
+    if rule.errors:
+        raise NotExpressible("; ".join(map(str, rule.errors)))
+    if rule.id is None:
+        raise NotExpressible("the rule has no id")
+    if rule.status is not None and rule.status.name in ("DEPRECATED", "UNSUPPORTED"):
+        raise NotExpressible(f"its status is {rule.status.name.lower()}")
+    if str(rule.id) in paths:
+        raise NotExpressible(f"a rule in {paths[str(rule.id)]} has the same id")
 
 
-def _same(name: str) -> tuple[str, str]:
-    return (_SAME[name], "") if name in _SAME else ("same_field", name)
+def _detection(rule: SigmaRule, filters: list[SigmaFilter], options: SourceOptions) -> DetectionLogic:
+    words = (rule.logsource.product, rule.logsource.category, rule.logsource.service)
+    source = "/".join(filter(None, words)).lower()
+    if options.decoder is not None:
+        source = DECODER_SOURCE + options.decoder
+    elif source not in SOURCES:
+        raise NotExpressible(f"the log source {source} is unknown: name its decoder with --decoder")
+    for each in filters:
+        each.apply_on_rule(rule)
+    formula = formula_of(rule, options.names)
+    compile_formula(formula)
+    provided = fields_of(source)
+    if provided is not None and (missing := missing_fields(formula, provided)):
+        raise NotExpressible(f"logs of the source {source} have no field {', '.join(sorted(missing))}")
+    return DetectionLogic(source, formula)
+
+
+def _converted(
+    rule: _Parsed, logic: DetectionLogic | CorrelationLogic, number_of: Callable[[str], int]
+) -> ConvertedRule:
+    techniques = (found[1].upper() for tag in rule.tags if (found := _TECHNIQUE.fullmatch(str(tag))))
+    made = ConvertedRule(
+        id=number_of(str(rule.id)),
+        uuid=str(rule.id),
+        title=_plain(rule.title),
+        level=LEVELS[rule.level.name if rule.level is not None else "MEDIUM"],
+        logic=logic,
+        author=_plain(rule.author),
+        techniques=tuple(dict.fromkeys(techniques)),
+    )
+    # Read it as a node will, so that one odd rule cannot break the whole set.
+    return msgspec.json.decode(msgspec.json.encode(made), type=ConvertedRule)
+
+
+def _refuse_unfounded(result: Conversion) -> None:
+    """Refuse the correlations that count a refused rule or themselves."""
+    correlations = {
+        uuid: rule.logic for uuid, rule in result.rules.items() if isinstance(rule.logic, CorrelationLogic)
+    }
+    usable = in_counting_order(correlations, result.rules.keys() - correlations.keys())
+    reason = "the correlation counts a refused rule or itself"
+    for uuid in correlations:
+        if uuid not in usable:
+            title = result.rules.pop(uuid).title
+            result.refused.append(UnconvertedRule(path=result.paths.pop(uuid), title=title, reason=reason))
+
+
+def _plain(text: object) -> str:
+    return printable(" ".join(str(text or "").split()), MAX_TEXT)
+
+
+def _reason(error: Exception) -> str:
+    if isinstance(error, RecursionError):
+        return TOO_DEEP
+    if isinstance(error, _WRONG_TYPE):
+        return "invalid Sigma rule: a member has the wrong type"
+    return _plain(f"invalid YAML: {error}" if isinstance(error, yaml.YAMLError) else error)

@@ -1,219 +1,149 @@
-"""Sigma conditions as logical formulas, and their disjunctive form for rules. Pure.
+r"""Translates the conditions that pySigma parsed into formulas. Pure.
 
-    FieldTest       a field exists and its text matches a pattern; field None is the log itself
-    AllOf, AnyOf, NoneOf
+    Image|endswith: [\cmd.exe, \sh.exe]     TextTest("Image", endswith=(...))
+    Image: C:\*\cmd.exe                     RegexTest("Image", r"(?is)\AC:\\.*\\cmd\.exe\z")
+    Image: null                             Negation(ExistsTest("Image"))
 
-A rule is a conjunction of patterns on existing fields. `alternatives` returns the disjunctive form. Each alternative
-has
-tests that must all hold, and exclusions: conjunctions that must not hold. Several tests of one field are joined into
-one
-pattern. Formulas with too many alternatives are refused.
+pySigma has already expanded modifiers such as `windash` and `base64offset`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass
+import re
+from collections.abc import Container, Iterable, Mapping
+from typing import Any, Literal
 
-MAX_ALTERNATIVES = 64
-"""Alternatives of a condition. Halved: long conditions are refused; doubled: conversion may take minutes."""
-MAX_PATTERN_BYTES = 1_900
-"""Length of a pattern. A rule's element holds at most 2,047 bytes, and the flags around a pattern need some."""
+from sigma.rule import SigmaRule
 
+from garrison.analysis.sigma import model
+from garrison.analysis.sigma.model import Conjunction, Disjunction, Formula, Negation, TextTest
+from garrison.analysis.sigma.record import field_key
+from sigma import conditions, types
 
-class NotExpressible(Exception):
-    """Rules cannot express this; the text has the reason."""
-
-
-@dataclass(frozen=True, slots=True)
-class FieldTest:
-    """A test whether PCRE2 finds `pattern` in the field."""
-
-    field: str | None
-    pattern: str
-
-
-@dataclass(frozen=True, slots=True)
-class AllOf:
-    """True if all parts hold."""
-
-    parts: tuple[Formula, ...]
+_STAR, _ONE = types.SpecialChars.WILDCARD_MULTI, types.SpecialChars.WILDCARD_SINGLE
+_FLAGS = {"IGNORECASE": "i", "MULTILINE": "m", "DOTALL": "s"}
+_RELATIONS: dict[tuple[bool, bool], Literal["equals", "startswith", "endswith", "contains"]] = {
+    (False, False): "equals",
+    (False, True): "startswith",
+    (True, False): "endswith",
+    (True, True): "contains",
+}
+"""The relation, by whether other text may stand before and after the value."""
 
 
-@dataclass(frozen=True, slots=True)
-class AnyOf:
-    """True if at least one part holds."""
-
-    parts: tuple[Formula, ...]
+class NotExpressible(ValueError):
+    """A Sigma rule cannot be converted; the text has the reason."""
 
 
-@dataclass(frozen=True, slots=True)
-class NoneOf:
-    """True if the part does not hold."""
-
-    part: Formula
+def formula_of(rule: SigmaRule, names: Mapping[str, str]) -> Formula:
+    """Return the formula of a rule, with the fields in `names` renamed. Raises `NotExpressible` or `SigmaError`."""
+    return _any_of(_formula(condition.parsed, names) for condition in rule.detection.parsed_condition)
 
 
-Formula = FieldTest | AllOf | AnyOf | NoneOf
-
-
-Conjunction = tuple[FieldTest, ...]
-"""Tests that must all hold, one for each field."""
-
-
-@dataclass(frozen=True, slots=True)
-class SigmaAlternative:
-    """Matches if all of `positive` hold, and none of `exclusions` holds as a whole."""
-
-    positive: Conjunction
-    exclusions: tuple[Conjunction, ...]
-
-
-_Literals = tuple[Conjunction, tuple[Conjunction, ...]]
-"""Tests, of which several may read the same field, and exclusions."""
-
-
-def alternatives(formula: Formula) -> tuple[SigmaAlternative, ...]:
-    """Return the alternatives of `formula`. Raises `NotExpressible` if there are too many."""
-    found: list[SigmaAlternative] = []
-    for tests, exclusions in _disjuncts(formula):
-        alternative = _alternative(tests, exclusions)
-        if alternative not in found:
-            found.append(alternative)
-    return tuple(found)
-
-
-def _disjuncts(formula: Formula) -> list[_Literals]:
+def missing_fields(formula: Formula, provided: Container[bytes]) -> set[str]:
+    """Return the missing fields that keep a formula from ever holding; empty if it can hold with the provided keys."""
     match formula:
-        case FieldTest():
-            return [((formula,), ())]
-        case NoneOf(part):
-            return _product([_negated(literals) for literals in _disjuncts(part)])
-        case AllOf(parts):
-            return _product([_disjuncts(part) for part in parts])
-        case AnyOf():
-            return _bounded([each for part in _merged(formula) for each in _disjuncts(part)])
+        case Conjunction(parts):
+            return {name for part in parts for name in missing_fields(part, provided)}
+        case Disjunction(parts):
+            missing = [missing_fields(part, provided) for part in parts]
+            return set().union(*missing) if all(missing) else set()
+        case Negation():
+            return set()
+    return set() if field_key(formula.field.encode()) in provided else {formula.field}
 
 
-def _negated(literals: _Literals) -> list[_Literals]:
-    """Return the alternatives to the literals: either their tests do not all hold, or one of their exclusions holds."""
-    tests, exclusions = literals
-    options: list[_Literals] = [((), (_joined(tests),))] if tests else []
-    return options + [(exclusion, ()) for exclusion in exclusions]
+def _formula(node: Any, names: Mapping[str, str]) -> Formula:
+    match node:
+        case conditions.ConditionAND():
+            return Conjunction(tuple(_formula(each, names) for each in node.args))
+        case conditions.ConditionOR():
+            return _any_of(_formula(each, names) for each in node.args)
+        case conditions.ConditionNOT():
+            return Negation(_formula(node.args[0], names))
+        case conditions.ConditionFieldEqualsValueExpression():
+            return _test(names.get(node.field, node.field), node.value, names)
+        case conditions.ConditionValueExpression():
+            return _test("", node.value, names)
+    raise NotExpressible("a part of the condition selects nothing")
 
 
-def _product(choices: list[list[_Literals]]) -> list[_Literals]:
-    found: list[_Literals] = [((), ())]
-    for choice in choices:
-        found = _bounded(
-            [(tests + more, exclusions + further) for tests, exclusions in found for more, further in choice]
-        )
-    return found
-
-
-def _bounded(literals: list[_Literals]) -> list[_Literals]:
-    found: list[_Literals] = []
-    for each in dict.fromkeys(_plain(*each) for each in literals):
-        if _is_contradiction(each) or any(_covers(other, each) for other in found):
-            continue
-        found = [other for other in found if not _covers(each, other)] + [each]
-        if len(found) > MAX_ALTERNATIVES:
-            raise NotExpressible(f"the condition has more than {MAX_ALTERNATIVES} alternatives")
-    return found
-
-
-def _plain(tests: Conjunction, exclusions: tuple[Conjunction, ...]) -> _Literals:
-    """Remove duplicates, and exclusions that are implied by others."""
-    unique = dict.fromkeys(exclusions)
-    needed = (exclusion for exclusion in unique if not any(set(other) < set(exclusion) for other in unique))
-    return tuple(dict.fromkeys(tests)), tuple(needed)
-
-
-def _is_contradiction(literals: _Literals) -> bool:
-    tests, exclusions = literals
-    held = {*tests, *_joined(tests)}
-    return any(held.issuperset(exclusion) for exclusion in exclusions)
-
-
-def _covers(wide: _Literals, narrow: _Literals) -> bool:
-    """Return True if `wide` holds wherever `narrow` does."""
-    (tests, exclusions), (more, further) = wide, narrow
-    if not set(tests) <= set(more):
-        return False
-    return all(any(set(other) <= set(exclusion) for other in further) for exclusion in exclusions)
-
-
-def _merged(formula: AnyOf) -> list[Formula]:
-    """Return the parts. Tests of the same field become one test, for example a list of values."""
-    by_field: dict[str | None, list[str]] = {}
+def _any_of(formulas: Iterable[Formula]) -> Formula:
+    """Return the disjunction, with all texts of one field in one test."""
+    texts: dict[str, list[TextTest]] = {}
     others: list[Formula] = []
-    waiting: list[Formula] = list(formula.parts)
-    while waiting:
-        part = waiting.pop(0)
-        if isinstance(part, FieldTest):
-            by_field.setdefault(part.field, []).append(part.pattern)
-        elif isinstance(part, AnyOf):
-            waiting = [*part.parts, *waiting]
-        elif isinstance(part, AllOf) and len(part.parts) == 1:
-            waiting.insert(0, part.parts[0])
-        else:
-            others.append(part)
-    tests = [FieldTest(field, joined) for field, patterns in by_field.items() for joined in _any_of(patterns)]
-    return [*tests, *others]
+    for formula in formulas:
+        for part in formula.parts if isinstance(formula, Disjunction) else (formula,):
+            if isinstance(part, TextTest):
+                texts.setdefault(part.field, []).append(part)
+            else:
+                others.append(part)
+    parts = (*map(_joined, texts.values()), *others)
+    return parts[0] if len(parts) == 1 else Disjunction(parts)
 
 
-def _any_of(patterns: list[str]) -> Iterable[str]:
-    """Join patterns into as few expressions as their length allows."""
-    unique = list(dict.fromkeys(patterns))
-    if len(unique) == 1:
-        yield unique[0]
-        return
-    held: list[str] = []
-    size = 0
-    for pattern in unique:
-        length = len(pattern.encode()) + 1
-        if held and size + length > MAX_PATTERN_BYTES // 2:
-            yield f"(?:{'|'.join(held)})"
-            held, size = [], 0
-        held.append(pattern)
-        size += length
-    yield f"(?:{'|'.join(held)})"
-
-
-def _joined(tests: Conjunction) -> Conjunction:
-    """Join the tests of each field into one."""
-    wanted: dict[str | None, list[str]] = {}
-    for test in tests:
-        wanted.setdefault(test.field, []).append(test.pattern)
-    return tuple(FieldTest(field, _joint(patterns, [])) for field, patterns in wanted.items())
-
-
-def _alternative(tests: Conjunction, exclusions: tuple[Conjunction, ...]) -> SigmaAlternative:
-    """Return an alternative with one pattern for each field.
-
-    Several tests of a field, and exclusions on an existing field, become lookahead assertions.
-    """
-    wanted: dict[str | None, list[str]] = {}
-    for test in tests:
-        wanted.setdefault(test.field, []).append(test.pattern)
-    excluded: dict[str | None, list[str]] = {}
-    separate: list[Conjunction] = []
-    for exclusion in dict.fromkeys(exclusions):
-        if len(exclusion) == 1 and (exclusion[0].field in wanted or exclusion[0].field is None):
-            excluded.setdefault(exclusion[0].field, []).append(exclusion[0].pattern)
-        else:
-            separate.append(exclusion)
-    fields = [*wanted, *(field for field in excluded if field not in wanted)]
-    positive = tuple(
-        FieldTest(field, _joint(wanted.get(field, []), excluded.get(field, []))) for field in fields
+def _joined(tests: list[TextTest]) -> TextTest:
+    return TextTest(
+        tests[0].field,
+        equals=tuple(text for test in tests for text in test.equals),
+        startswith=tuple(text for test in tests for text in test.startswith),
+        endswith=tuple(text for test in tests for text in test.endswith),
+        contains=tuple(text for test in tests for text in test.contains),
     )
-    return SigmaAlternative(positive, tuple(separate))
 
 
-def _joint(wanted: list[str], excluded: list[str]) -> str:
-    wanted, excluded = list(dict.fromkeys(wanted)), list(dict.fromkeys(excluded))
-    if len(wanted) == 1 and not excluded:
-        return wanted[0]
-    demands = [f"(?=(?s:.*?)(?:{pattern}))" for pattern in wanted]
-    demands += [f"(?!(?s:.*?)(?:{pattern}))" for pattern in excluded]
-    return r"\A" + "".join(demands)
+def _test(field: str, value: Any, names: Mapping[str, str]) -> Formula:
+    match value:
+        case types.SigmaString():
+            return _text_test(field, list(value.s), is_cased=isinstance(value, types.SigmaCasedString))
+        case types.SigmaExpansion():
+            return _any_of(_test(field, each, names) for each in value.values)
+        case types.SigmaNull() | types.SigmaExists(exists=False):
+            return Negation(model.ExistsTest(field))
+        case types.SigmaExists():
+            return model.ExistsTest(field)
+        case types.SigmaBool():
+            return _text_test(field, [str(value.boolean).lower()])
+        case types.SigmaTimestampPart() | types.SigmaCompareExpression(number=types.SigmaTimestampPart()):
+            raise NotExpressible("the rule compares a part of a timestamp")
+        case types.SigmaNumber():
+            return _text_test(field, [str(value.number)])
+        case types.SigmaRegularExpression():
+            _refuse_placeholders(value.regexp.s)
+            flags = "".join(sorted(_FLAGS[flag.name] for flag in value.flags))
+            pattern = "".join(
+                "*" if part is _STAR else "?" if part is _ONE else str(part) for part in value.regexp.s
+            )
+            return model.RegexTest(field, f"(?{flags}){pattern}" if flags else pattern)
+        case types.SigmaCIDRExpression():
+            return model.NetworkTest(field, str(value.network))
+        case types.SigmaCompareExpression():
+            relation: Any = value.op.name.lower()
+            return model.NumberTest(field, relation, float(value.number.number))
+        case types.SigmaFieldReference():
+            other = names.get(value.field, value.field)
+            return model.ReferenceTest(field, other, _RELATIONS[value.ends_with, value.starts_with])
+    raise NotExpressible(f"a value of the type {type(value).__name__} is not supported")
+
+
+def _text_test(field: str, parts: list[Any], *, is_cased: bool = False) -> Formula:
+    """Return the test of a text with wildcards. A keyword has no field and may stand anywhere."""
+    _refuse_placeholders(parts)
+    if field and parts in ([], [""], ["-"]):
+        return Negation(model.ExistsTest(field))
+    inner = [place for place, part in enumerate(parts) if part is not _STAR]
+    if not inner:
+        return model.ExistsTest(field)
+    is_open_before, is_open_after = not field or parts[0] is _STAR, not field or parts[-1] is _STAR
+    parts = parts[inner[0] : inner[-1] + 1]
+    if not is_cased and all(isinstance(part, str) for part in parts):
+        return TextTest(field, **{_RELATIONS[is_open_before, is_open_after]: ("".join(parts),)})
+    body = "".join(".*" if part is _STAR else "." if part is _ONE else re.escape(part) for part in parts)
+    begin, end = "" if is_open_before else r"\A", "" if is_open_after else r"\z"
+    return model.RegexTest(field, f"(?{'s' if is_cased else 'is'}){begin}{body}{end}")
+
+
+def _refuse_placeholders(parts: list[Any]) -> None:
+    for part in parts:
+        if isinstance(part, types.Placeholder):
+            raise NotExpressible(f"the placeholder %{part.name}% needs your own values")

@@ -1,6 +1,8 @@
 """Assigns ids to converted rules, so that every conversion gives the same ids. Pure.
 
-{"ids": {"<Sigma id>": [300000, 300001], ...}}
+{"ids": {"<Sigma id>": [300000], ...}}
+
+The first number of a row counts. Version 0.1 used several for one rule; these stay reserved.
 """
 
 from __future__ import annotations
@@ -9,9 +11,10 @@ import json
 import re
 from collections.abc import Mapping
 
+from garrison.analysis.sigma.model import LAST_ID
 from garrison.ground.errors import PeerError
 
-FIRST_ID, LAST_ID = 300_000, 999_999
+FIRST_ID = 300_000
 _IDENTITY = re.compile(r"[0-9a-f-]{36}")
 
 
@@ -22,17 +25,15 @@ class RuleNumbers:
         self._ids = {identity: list(ids) for identity, ids in (known or {}).items()}
         self._next = max([first_id - 1, *(number for ids in self._ids.values() for number in ids)]) + 1
 
-    def number_of(self, identity: str, place: int) -> int:
-        """Return the id of the rule at position `place` among those of one Sigma rule. Raises `PeerError` if no id is
-        free.
-        """
+    def number_of(self, identity: str) -> int:
+        """Return our id of a Sigma rule. Raises `PeerError` if no id is free."""
         ids = self._ids.setdefault(identity, [])
-        while len(ids) <= place:
+        if not ids:
             if self._next > LAST_ID:
                 raise PeerError(f"no id up to {LAST_ID} is left")
             ids.append(self._next)
             self._next += 1
-        return ids[place]
+        return ids[0]
 
     def encode(self) -> str:
         """Return the text of the file."""

@@ -44,6 +44,19 @@ def add_field(event: Event, name: Name, value: bytes) -> None:
             by_name[lowered] = value
 
 
+def add_members(event: Event, prefix: str, members: dict[str, str]) -> None:
+    """Append a field for each member, as far as there is room. All texts are valid Unicode."""
+    known, dynamic, by_name = FIELD_NAMES.at(prefix), event.dynamic, event.by_name
+    for name, text in members.items():
+        if len(dynamic) >= MAX_DYNAMIC_FIELDS:
+            return
+        raw, lowered = known.get(name) or FIELD_NAMES.add(known, prefix, name)
+        value = text.encode()
+        dynamic.append((raw, value))
+        if lowered not in by_name:
+            by_name[lowered] = value
+
+
 def raw_text(text: str) -> bytes:
     """Return the original bytes of a text."""
     try:

@@ -12,19 +12,22 @@ from __future__ import annotations
 
 import re
 import sys
-from dataclasses import dataclass, field
-from typing import Any
+from typing import Final
+from xml.etree.ElementTree import Element, TreeBuilder
 from xml.parsers import expat
 
+import orjson
+
 from garrison.analysis.decoders import cjson
+from garrison.analysis.decoders.fields import add_members
 from garrison.analysis.decoders.plugins import decode_json
 from garrison.analysis.event import DecoderInfo, Event
 from garrison.analysis.modules.module_json import NoEvent, encoded, member, read_object
 from garrison.analysis.modules.windows_audit import CATEGORIES, CHANGES, SUBCATEGORIES
 from garrison.analysis.program import DecoderNode
 
-MAX_LEVELS = 16
-MAX_ELEMENTS = 2_000
+MAX_LEVELS: Final = 16
+MAX_ELEMENTS: Final = 2_000
 """Real events have 4 levels. Halved: some large events are refused; doubled: hostile XML costs more."""
 
 INFO = DecoderInfo(name=b"windows_eventchannel")
@@ -39,21 +42,13 @@ _DROPPED = frozenset({"Correlation", "Security"})
 _LEVELS = {"1": "CRITICAL", "2": "ERROR", "3": "WARNING", "4": "INFORMATION", "5": "VERBOSE"}
 _AUDIT_FAILURE, _AUDIT_SUCCESS = 0x10000000000000, 0x20000000000000
 _NOTHING = frozenset({"", "-", "(NULL)"})
-_NOT_IN_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
+_NOT_IN_XML = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 """Characters that XML 1.0 forbids."""
 _REFERENCE = re.compile(r"&#(?:x([0-9a-fA-F]{1,6})|(\d{1,7}));")
 _BARE = re.compile(r"&(?!(?:amp|lt|gt|quot|apos|#\d{1,7}|#x[0-9a-fA-F]{1,6});)|<(?![A-Za-z_/!?])")
 """An unescaped `&` or `<` inside text."""
 
-
-@dataclass(slots=True)
-class EventElement:
-    """One XML element."""
-
-    name: str
-    attributes: dict[str, str]
-    text: str = ""
-    children: list[EventElement] = field(default_factory=list)
+Sections = dict[str, dict[str, str]]
 
 
 def decode(event: Event) -> None:
@@ -62,17 +57,29 @@ def decode(event: Event) -> None:
     xml, message_text = member(message, "Event"), member(message, "Message")
     if not isinstance(xml, str):
         raise NoEvent("no Event")
-    root, replaced = read_xml(xml)
+    sections, replaced = read_sections(xml, message_text if isinstance(message_text, str) else None)
     event.replaced += replaced
-    shown = {"win": _win_object(root, message_text if isinstance(message_text, str) else None)}
-    event.full_log = event.log = encoded(cjson.print_compact(shown))
-    event.size = len(event.log)
     event.timestamp = event.program_name = None
     event.decoder, event.category = INFO, "ossec"
-    decode_json(event, event.log, _NODE)
+    try:
+        log = orjson.dumps({"win": sections})
+    except TypeError:  # the message text is not valid UTF-8
+        log = encoded(cjson.print_compact({"win": sections}))
+        decode_json(event, log, _NODE)
+    else:
+        for name, section in sections.items():
+            add_members(event, f"win.{name}.", section)
+    event.full_log = event.log = log
+    event.size = len(log)
 
 
-def read_xml(text: str) -> tuple[EventElement, int]:
+def read_sections(xml: str, message: str | None) -> tuple[Sections, int]:
+    """Return the object `win` of an event and the number of replaced characters. Raises `NoEvent`."""
+    root, replaced = _read_xml(xml)
+    return _win_object(root, message), replaced
+
+
+def _read_xml(text: str) -> tuple[Element, int]:
     """Return the root element and the number of replaced characters. Raises `NoEvent` for invalid or too large XML.
 
     Windows writes some characters that XML forbids. Such events are repaired and parsed again.
@@ -96,42 +103,41 @@ def _allowed(reference: re.Match[str]) -> str:
     return chr(code) if _NOT_IN_XML.match(chr(code)) else reference[0]
 
 
-def _parsed(text: bytes) -> EventElement:
-    root = EventElement("", {})
-    waiting = [root]
-    count = 0
-
-    def begin(name: str, attributes: dict[str, str]) -> None:
-        nonlocal count
-        count += 1
-        if count > MAX_ELEMENTS or len(waiting) > MAX_LEVELS:
-            raise NoEvent("XML with too many elements or levels")
-        element = EventElement(name, attributes)
-        waiting[-1].children.append(element)
-        waiting.append(element)
-
-    def data(text: str) -> None:
-        waiting[-1].text += text
-
-    def refuse(*given: object) -> None:
-        raise NoEvent("XML with a document type")
-
+def _parsed(text: bytes) -> Element:
+    """Return the tree, with all text of an element in `text`. The handlers are C code, and ignore namespaces."""
+    builder = TreeBuilder()
     parser = expat.ParserCreate()
     parser.buffer_text = True
-    parser.StartElementHandler = begin
-    parser.EndElementHandler = lambda name: waiting.pop() and None
-    parser.CharacterDataHandler = data
-    parser.StartDoctypeDeclHandler = refuse
+    parser.StartElementHandler = builder.start
+    parser.EndElementHandler = builder.end
+    parser.CharacterDataHandler = builder.data
+    parser.StartDoctypeDeclHandler = _refuse_document_type
     parser.Parse(text, True)
-    return root.children[0]
+    root = builder.close()
+    parents, count = [root], 1
+    for level in range(1, MAX_LEVELS + 1):
+        count += sum(map(len, parents))
+        if count > MAX_ELEMENTS or level == MAX_LEVELS:
+            raise NoEvent("XML with too many elements or levels")
+        if level > 2:  # the text of the root and of its sections is not used
+            for parent in parents:
+                parent.text = "".join([parent.text or "", *[child.tail or "" for child in parent]])
+        parents = [child for parent in parents for child in filter(len, parent)]
+        if not parents:
+            break
+    return root
 
 
-def _win_object(root: EventElement, message: str | None) -> dict[str, Any]:
-    shown: dict[str, Any] = {}
-    for section in root.children:
-        if section.name == "System":
+def _refuse_document_type(*given: object) -> None:
+    raise NoEvent("XML with a document type")
+
+
+def _win_object(root: Element, message: str | None) -> Sections:
+    shown: Sections = {}
+    for section in root:
+        if section.tag == "System":
             shown["system"] = _system(section, message)
-        elif section.name == "EventData":
+        elif section.tag == "EventData":
             shown["eventdata"] = _event_data(section)
         else:
             _other(section, shown)
@@ -143,15 +149,22 @@ def _lower_first(name: str) -> str:
     return name[:1].lower() + name[1:]
 
 
-def _system(section: EventElement, message: str | None) -> dict[str, str]:
+_SYSTEM_NAMES: Final = {
+    name: _lower_first(name)
+    for name in "EventID Version Level Task Opcode Keywords EventRecordID Channel Computer".split()
+}
+
+
+def _system(section: Element, message: str | None) -> dict[str, str]:
     shown: dict[str, str] = {}
-    for element in section.children:
-        if element.name in _ATTRIBUTES:
-            for attribute, name in _ATTRIBUTES[element.name].items():
-                if value := element.attributes.get(attribute):
+    for element in section:
+        tag = element.tag
+        if tag in _ATTRIBUTES:
+            for attribute, name in _ATTRIBUTES[tag].items():
+                if value := element.get(attribute):
                     shown[name] = value
-        elif element.name not in _DROPPED and element.text:
-            shown[_lower_first(element.name)] = element.text
+        elif tag not in _DROPPED and (text := element.text):
+            shown[_SYSTEM_NAMES.get(tag) or _lower_first(tag)] = text
     if "level" in shown and "keywords" in shown:
         shown["severityValue"] = severity(shown["level"], shown["keywords"])
     if message is not None:
@@ -172,16 +185,16 @@ def severity(level: str, keywords: str) -> str:
     return "AUDIT_SUCCESS" if bits & _AUDIT_SUCCESS else "UNKNOWN"
 
 
-def _event_data(section: EventElement) -> dict[str, str]:
+def _event_data(section: Element) -> dict[str, str]:
     shown: dict[str, str] = {}
     unnamed: list[str] = []
-    for element in section.children:
-        value = element.text.rstrip()
+    for element in section:
+        value = (element.text or "").rstrip()
         if value in _NOTHING:
             continue
-        if element.name != "Data":
-            shown[_lower_first(element.name)] = value
-        elif name := element.attributes.get("Name"):
+        if element.tag != "Data":
+            shown[_lower_first(element.tag)] = value
+        elif name := element.get("Name"):
             shown[_lower_first(name)] = value
         else:
             unnamed.append(value)
@@ -206,12 +219,12 @@ def _add_policy_names(shown: dict[str, str]) -> None:
             shown["auditPolicyChanges"] = ", ".join(words)
 
 
-def _other(section: EventElement, shown: dict[str, Any]) -> None:
+def _other(section: Element, shown: Sections) -> None:
     """Add `UserData` and similar sections: objects named after their inner elements."""
-    for element in section.children:
-        if element.children:
-            inner = {_lower_first(child.name): child.text.rstrip() for child in element.children}
-            shown[_lower_first(element.name)] = {name: value for name, value in inner.items() if value}
-        elif element.text.strip():
-            own = shown.setdefault(_lower_first(section.name), {})
-            own[_lower_first(element.name)] = element.text.rstrip()
+    for element in section:
+        if len(element):
+            inner = {_lower_first(child.tag): (child.text or "").rstrip() for child in element}
+            shown[_lower_first(element.tag)] = {name: value for name, value in inner.items() if value}
+        elif element.text and element.text.strip():
+            own = shown.setdefault(_lower_first(section.tag), {})
+            own[_lower_first(element.tag)] = element.text.rstrip()

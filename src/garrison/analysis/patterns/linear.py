@@ -24,6 +24,9 @@ MAX_MEMORY_BYTES = 256 << 10
 memory.
 """
 
+MAX_UTF8_MEMORY_BYTES = 2 << 20
+"""The same for the few hundred expressions of Sigma rules. Halved: long ones are refused; doubled: more memory."""
+
 Finder = Callable[[bytes], int]
 Search = Callable[[bytes], Any]
 """Returns None or a match with `start()`, `end()` and `groups()`."""
@@ -41,6 +44,12 @@ def finder(source: bytes) -> Finder | None:
     if compiled is None:
         return None
     return _direct_finder(compiled) or _plain_finder(compiled)
+
+
+def utf8_finder(source: bytes) -> Finder | None:
+    """Return the search function for an expression in RE2's own syntax over valid UTF-8; None if RE2 refuses it."""
+    compiled = _compiled(source, is_dot_all=False, captures=False, is_utf8=True)
+    return None if compiled is None else _direct_finder(compiled) or _plain_finder(compiled)
 
 
 def _plain_finder(compiled: Any) -> Finder:
@@ -93,14 +102,14 @@ def _has_common_syntax(source: bytes) -> bool:
     return _COMMON_SYNTAX.fullmatch(source) is not None and _EXCEPTIONS.search(source) is None
 
 
-def _compiled(source: bytes, *, is_dot_all: bool, captures: bool) -> Any:
+def _compiled(source: bytes, *, is_dot_all: bool, captures: bool, is_utf8: bool = False) -> Any:
     """Return RE2's pattern; None if there is none."""
     if re2 is None:
         return None
     options = re2.Options()
-    options.encoding = re2.Options.Encoding.LATIN1
+    options.encoding = re2.Options.Encoding.UTF8 if is_utf8 else re2.Options.Encoding.LATIN1
     options.dot_nl = is_dot_all
-    options.max_mem = MAX_MEMORY_BYTES
+    options.max_mem = MAX_UTF8_MEMORY_BYTES if is_utf8 else MAX_MEMORY_BYTES
     options.log_errors = False
     options.never_capture = not captures
     try:

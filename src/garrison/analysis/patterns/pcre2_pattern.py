@@ -132,7 +132,7 @@ class Pcre2Pattern(Pattern):
 
 def _is_cheap(source: bytes) -> bool:
     """Return True if only the start of a subject is tried, or if nothing in the pattern repeats."""
-    if source.startswith(b"^") and b"|" not in source and b"(?m" not in source:
+    if source.startswith((b"^", rb"\A")) and b"|" not in source and b"(?m" not in source:
         return True
     plain = source.removeprefix(b"(*UTF)").replace(rb"\N{U+", b"")
     return not any(byte in b"*+{" for byte in plain)

@@ -123,7 +123,7 @@ def print_rule_count(home: Home) -> None:
         )
         print("\n".join(f"  {line}" for line in broken[:MAX_SHOWN]))
         return
-    print(f"{len(program.rules)} rules are in use.")
+    print(f"{program.rule_count} rules are in use.")
     left = [str(warning) for warning in program.warnings if "left out" in warning.found]
     if left:
         print(f"MISSING ALERTS: {len(left)} rules are disabled:")

@@ -42,7 +42,7 @@ def run(arguments: argparse.Namespace) -> int:
     except RuleError as error:
         faults, rules = error.faults, 0
     else:
-        faults, rules = program.warnings, len(program.rules)
+        faults, rules = program.warnings, program.rule_count
     texts = source_lines(source)
     for fault in faults:
         if not (fault.is_warning and arguments.quiet):

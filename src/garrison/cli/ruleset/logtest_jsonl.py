@@ -87,7 +87,8 @@ def _answer(verdict: Verdict | None, at: int) -> dict[str, Any]:
     """Return one answer. A message without an event (a location that never ends) has an empty output."""
     if verdict is None:
         return {"alert": False, "output": {}}
-    return {"alert": verdict.is_alert, "output": log_test_object(verdict, CONTEXT, f"{at}.0")}
+    answer = {"alert": verdict.is_alert, "output": log_test_object(verdict, CONTEXT, f"{at}.0")}
+    return answer if verdict.sigma is None else {**answer, "sigma": _answer(verdict.sigma, at)}
 
 
 def _last(verdict: Verdict | None) -> dict[str, Any]:

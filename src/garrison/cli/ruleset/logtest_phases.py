@@ -37,6 +37,14 @@ def phases_text(output: Mapping[str, Any], *, alert: bool, debug: Sequence[str] 
     return "\n".join(lines)
 
 
+def sigma_text(answer: Mapping[str, Any]) -> str:
+    """Return the matching rules in the member `sigma` of a reply."""
+    lines = ["", "**Sigma rules:"]
+    for match in answer["output"]["rule"]["sigma"]:
+        lines.append(_line(f"{match['id']} (level {match['level']})", match["description"]))
+    return "\n".join([*lines, "**Alert to be generated."] if answer["alert"] else lines)
+
+
 def _named(members: dict[str, Any], first: Sequence[str]) -> list[str]:
     """Return the members in `first` in that order, then the others by name."""
     lines = [_line(name, members.pop(name)) for name in first if name in members]

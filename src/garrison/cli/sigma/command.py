@@ -1,54 +1,84 @@
-"""`garrison sigma convert`: converts Sigma rules into rules for the managers."""
+"""`garrison sigma`: converts Sigma rules, replaces a set of them, and undoes that."""
 
 from __future__ import annotations
 
 import argparse
+import re
 import sys
+from pathlib import Path
 
-from garrison.ground.errors import PeerError, StoreError
+from garrison.analysis.sigma.model import LAST_ID
+from garrison.ground.errors import GarrisonError
+from garrison.sigma.rule_ids import FIRST_ID
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options of `garrison sigma`."""
     kinds = parser.add_subparsers(dest="kind", required=True, metavar="COMMAND")
-    text = "convert Sigma rules into rules for the managers, and refuse rules without an exact equivalent"
-    convert = kinds.add_parser("convert", help=text, description=f"{text[:1].upper()}{text[1:]}.")
-    convert.add_argument("files", nargs="+", metavar="FILE", help="files or folders with Sigma rules")
+
+    def add_command(name: str, text: str, default_set: str) -> argparse.ArgumentParser:
+        command = kinds.add_parser(name, help=text, description=f"{text[:1].upper()}{text[1:]}.")
+        command.add_argument("--name", type=_name, default=default_set, help="the set (default: %(default)s)")
+        return command
+
+    convert = add_command("convert", "convert Sigma rules and add them to a set in a folder", "local")
+    _add_conversion(convert)
     convert.add_argument(
         "--out",
+        type=Path,
         metavar="DIR",
-        default=".",
-        help="folder for the new rules, such as HOME/etc/rules (default: this folder)",
+        default=Path(),
+        help="folder of the set, such as HOME/etc/rules (default: this folder)",
     )
-    convert.add_argument(
-        "--first-id", type=int, default=300_000, help="lowest rule id to use (default: %(default)s)"
-    )
-    convert.add_argument(
-        "--ids",
-        metavar="FILE",
-        help="file that stores the ids of each Sigma rule (default: sigma-ids.json in DIR)",
-    )
-    convert.add_argument(
-        "--parent", metavar="RULE", help="make the new rules children of this rule id or group, such as 60000"
-    )
-    convert.add_argument(
-        "--fields", metavar="FILE", help="JSON object that maps Sigma's field names to the decoder's"
-    )
-    convert.add_argument("--check", action="store_true", help="convert without writing files")
-    convert.add_argument("--strict", action="store_true", help="write no file when a rule is refused")
     convert.add_argument("--quiet", action="store_true", help="print only refused rules")
 
 
+def _add_conversion(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "files", type=Path, nargs="+", metavar="PATH", help="files or folders with Sigma rules"
+    )
+    parser.add_argument(
+        "--first-id",
+        type=_rule_id,
+        metavar="N",
+        default=FIRST_ID,
+        help="lowest new rule id (default: %(default)s)",
+    )
+    parser.add_argument(
+        "--decoder",
+        type=_name,
+        metavar="NAME",
+        help="test the events of this decoder, whatever the log source",
+    )
+    parser.add_argument(
+        "--fields", type=Path, metavar="FILE", help="JSON object that maps Sigma's field names to others"
+    )
+    parser.add_argument("--check", action="store_true", help="change no file")
+    parser.add_argument("--strict", action="store_true", help="change no file if a rule is refused")
+
+
+def _name(text: str) -> str:
+    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}", text):
+        raise argparse.ArgumentTypeError("expected up to 64 letters, digits and _.-, such as my-rules")
+    return text
+
+
+def _rule_id(text: str) -> int:
+    if not text.isdecimal() or not 1 <= int(text) <= LAST_ID:
+        raise argparse.ArgumentTypeError(f"expected a number from 1 to {LAST_ID}")
+    return int(text)
+
+
 def run(options: argparse.Namespace) -> int:
-    """Return 0 when all rules were converted, 1 when some were refused, 2 when none could be read."""
+    """Return the status of the subcommand; 2 if it could not do its work."""
     try:
-        from garrison.cli.sigma import convert as sigma_convert  # pySigma is an extra
+        from garrison.cli.sigma import convert  # pySigma is an extra
     except ModuleNotFoundError:
         words = "The conversion needs pySigma, which is not installed: pip install 'garrison[sigma]'"
         print(f"ERROR: {words}", file=sys.stderr)
         return 2
     try:
-        return sigma_convert.run(options)
-    except (PeerError, StoreError, OSError) as error:
+        return convert.run(options)
+    except (GarrisonError, OSError) as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return 2

@@ -1,0 +1,84 @@
+"""Events of the Linux audit log as Sigma records. Pure.
+
+    type=SYSCALL msg=audit(1.0:7): ... exe="/usr/bin/id" type=EXECVE msg=audit(1.0:7): argc=2 a0="id" a1=612062
+        ->  linux/auditd twice, and linux/process_creation with Image=/usr/bin/id, CommandLine=id a b
+
+Agents join the records of one event in the log format `audit`. The kernel writes a text in hexadecimal digits if it
+has a space, a quote or a byte outside ASCII, and cuts a long argument into `a1[0]`, `a1[1]` and so on.
+Source: the Linux audit field dictionary.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+
+from garrison.analysis.event import Event
+from garrison.analysis.sigma.record import SEPARATOR, WHOLE_TEXT, RecordReader, SigmaRecord, field_key
+
+_AUDITD, _PROCESS, _FILE = "linux/auditd", "linux/process_creation", "linux/file_event"
+
+_HEAD = re.compile(rb"(?:node=\S++ )?type=\S++ msg=audit\(")
+_NEXT_RECORD = re.compile(rb"\s(?=type=\S++ msg=audit\()")
+_PAIR = re.compile(rb"""(?<![^\s\x1d'])([\w\[\]-]++)=(?:"([^"]*+)"|([^\s\x1d']*+))""")
+_HEX = re.compile(rb"(?:[0-9A-F]{2})++")
+_ARGUMENT = re.compile(rb"(a\d++)(?:\[\d++\])?")
+_ENCODED = frozenset(b"acct cmd comm cwd data exe key name path proctitle".split())
+
+_Values = dict[bytes, bytes]
+
+
+def _read(event: Event) -> list[SigmaRecord]:
+    if _HEAD.match(event.log) is None:
+        return []
+    parts = [_values_of(text) for text in _NEXT_RECORD.split(event.log) if not text.startswith(b"node=")]
+    by_type = {values.get(b"type"): values for values in parts}
+    call, folder = by_type.get(b"SYSCALL", {}), by_type.get(b"CWD", {}).get(b"cwd", b"")
+    process = {
+        b"image": call.get(b"exe", b""),
+        b"currentdirectory": folder,
+        b"user": b"root" if call.get(b"uid") == b"0" else call.get(b"uid", b""),
+        b"logonid": call.get(b"auid", b""),
+        b"processid": call.get(b"pid", b""),
+        b"parentprocessid": call.get(b"ppid", b""),
+    }
+    records = [SigmaRecord((_AUDITD,), values) for values in parts]
+    if arguments := _arguments(parts):
+        # Without the record SYSCALL only the command's name is known. Rules expect a slash in front of it.
+        image = process[b"image"] or posixpath.join(b"/", arguments[0])
+        records.append(
+            SigmaRecord((_PROCESS,), process | {b"image": image, b"commandline": b" ".join(arguments)})
+        )
+    for values in parts:
+        if values.get(b"nametype") == b"CREATE" and b"name" in values:
+            path = posixpath.normpath(posixpath.join(folder, values[b"name"]))
+            records.append(SigmaRecord((_FILE,), process | {b"targetfilename": path}))
+    for record in records:
+        record.values[b"computer"] = event.hostname
+    return records
+
+
+def _values_of(text: bytes) -> _Values:
+    """Return the fields of one record. In an enriched log a field has two values: `uid=0` and `UID="root"`."""
+    found: dict[bytes, list[bytes]] = {WHOLE_TEXT: [text]}
+    is_execve = text.startswith(b"type=EXECVE ")
+    for name, quoted, bare in _PAIR.findall(text):
+        value = quoted or bare
+        if (name in _ENCODED or (is_execve and _ARGUMENT.fullmatch(name))) and _HEX.fullmatch(bare):
+            value = bytes.fromhex(bare.decode()).replace(SEPARATOR, b" ")
+            found[WHOLE_TEXT].append(value)
+        found.setdefault(field_key(name.partition(b"[")[0]), []).append(value)
+    return {key: (b"" if is_execve and key else SEPARATOR).join(values) for key, values in found.items()}
+
+
+def _arguments(parts: list[_Values]) -> list[bytes]:
+    """Return the arguments of a new process. A long one continues in the next record."""
+    arguments: _Values = {}
+    for values in parts:
+        if values.get(b"type") == b"EXECVE":
+            for key in filter(_ARGUMENT.fullmatch, values):
+                arguments[key] = arguments.get(key, b"") + values[key]
+    return list(arguments.values())
+
+
+READER = RecordReader(_read, dict.fromkeys((_AUDITD, _PROCESS, _FILE)))

@@ -1,0 +1,90 @@
+"""The memory of Sigma correlations: events, values or rules that each group showed within a time span. Pure.
+
+A group is named by its rule, the rule's logic and the values of `group-by`. So it outlives a reload of the ruleset
+unless its rule changed. A group starts again after each alert. Source: the Sigma correlation specification 2.1.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Mapping
+from hashlib import blake2b
+
+from garrison.analysis.sigma.model import CorrelationLogic
+from garrison.analysis.sigma.record import SEPARATOR, SigmaRecord, field_key
+
+MAX_ENTRIES = 100_000
+"""Entries of all groups; idle groups go first. Halved: slow attacks are forgotten sooner; doubled: 60 MB more."""
+
+_Entries = dict[int | bytes, float]
+"""The time of each counted event, value or rule, the oldest first; for a sequence, its start by the step reached."""
+
+
+class CorrelationGroups:
+    """The groups of all correlations. `forgotten` counts those that were dropped before their time span ended."""
+
+    def __init__(self, max_entries: int = MAX_ENTRIES) -> None:
+        self._groups: OrderedDict[tuple[str, CorrelationLogic, bytes], _Entries] = OrderedDict()
+        self._room = max_entries
+        self._events = 0
+        self.forgotten = 0
+
+    def count(
+        self, uuid: str, logic: CorrelationLogic, matched: Mapping[str, SigmaRecord], at: float
+    ) -> SigmaRecord | None:
+        """Count one event that `matched` some rules. Return its record if the correlation is complete, else None."""
+        self._events += 1
+        # The last step comes first, so that one event cannot take two steps of a sequence.
+        for step in reversed(range(len(logic.rules))):
+            rule = logic.rules[step]
+            record = matched.get(rule.uuid)
+            if record is None or (group := _digest(record, rule.group_by)) is None:
+                continue
+            key = (uuid, logic, group)
+            entries = self._groups.pop(key, {})
+            self._room += len(entries)
+            if self._completes(entries, logic, step, record, at):
+                return record
+            if entries:
+                self._groups[key] = entries
+                self._room -= len(entries)
+                self._make_room(at)
+        return None
+
+    def _completes(
+        self, entries: _Entries, logic: CorrelationLogic, step: int, record: SigmaRecord, at: float
+    ) -> bool:
+        earliest = at - logic.timespan_s
+        entry: int | bytes | None
+        match logic.kind:
+            case "temporal_ordered":
+                began = entries.get(step - 1) if step else at
+                if began is None or began < earliest:
+                    return False
+                entries[step] = began
+                return step == len(logic.rules) - 1
+            case "temporal":
+                entry = step
+            case "event_count":
+                entry = self._events
+            case "value_count":
+                entry = _digest(record, (logic.rules[step].field,))
+        if entry is None:
+            return False
+        entries.pop(entry, None)
+        entries[entry] = at
+        while entries[oldest := next(iter(entries))] < earliest:
+            del entries[oldest]
+        return len(entries) >= logic.count
+
+    def _make_room(self, at: float) -> None:
+        while self._room < 0:
+            (_, logic, _), entries = self._groups.popitem(last=False)
+            self._room += len(entries)
+            self.forgotten += max(entries.values()) >= at - logic.timespan_s
+
+
+def _digest(record: SigmaRecord, fields: tuple[str, ...]) -> bytes | None:
+    """Return a short stand-in for the values of some fields; None if one is missing."""
+    values = [record.folded(field_key(name.encode())) for name in fields]
+    return blake2b(SEPARATOR.join(values), digest_size=16).digest() if all(values) else None

@@ -1,0 +1,144 @@
+"""Lines of web servers, proxies, name servers, FortiGate and syslog as Sigma records. Pure.
+
+Most formats are read from the log itself, because rulesets differ in the fields that their decoders extract.
+Source: the Sigma specification 2.1, appendix "taxonomy"; the default log formats of each program.
+"""
+
+from __future__ import annotations
+
+import re
+
+from garrison.analysis.event import Event
+from garrison.analysis.sigma.record import SEPARATOR, WHOLE_TEXT, RecordReader, SigmaRecord, field_key
+
+_QUOTED = rb'"((?:[^"\\]++|\\.)*+)"'
+_ACCESS = re.compile(
+    rb'(?:([^\s:]++):\d++ )?(\S++) \S++ ([^\["]{1,256}) \[\d\d/[^\]]++\] %b (\d{3}) \S++(?: %b %b)?'
+    % (_QUOTED, _QUOTED, _QUOTED)
+)
+_SQUID = re.compile(
+    rb"(?:\d++\.\d{3} ++)?\d++ (\S++) [A-Z_]++/(\d{3}) \d++ (\S++) (\S++) (\S++) [A-Z_]++/(\S++)"
+)
+_SQUID_RESULT = re.compile(rb" (?:TCP|NONE)[A-Z_]*+:[A-Z_]")
+_URL = re.compile(rb"(?:[A-Za-z]++://)?(?:[^/?@]*+@)?(\[[^\]]*+\]|[^/?:]*+)[^/?]*+(.*)", re.DOTALL)
+_REQUEST_FIELDS = """c-ip src_ip cs-username cs-method sc-status cs-referer cs-referrer cs-user-agent c-useragent
+    cs-host r-dns c-uri cs-uri c-uri-stem cs-uri-stem c-uri-query cs-uri-query c-uri-extension dst_ip"""
+
+_BIND_QUERY = re.compile(
+    rb"client (?:@\S++ )?(?P<ip>[^\s#]++)#.{0,400}? query: (?P<name>\S++) IN (?P<type>\w+)"
+)
+_QUERIES = {
+    b"dnsmasq": re.compile(rb"query\[(?P<type>\w++)\] (?P<name>\S++) from (?P<ip>\S+)"),
+    b"unbound": re.compile(rb" (?:info|query): (?P<ip>\S++) (?P<name>\S++) (?P<type>\w++) IN$"),
+    b"named": _BIND_QUERY,
+    None: _BIND_QUERY,
+}
+_FORTIGATE_PAIR = re.compile(rb"(?<!\S)(\w++)=(?:%b|(\S*+))" % _QUOTED)
+
+_SYSLOG = ("linux", "linux/syslog", "linux/auth")
+_SERVICES = {
+    **dict.fromkeys((b"sshd", b"sshd-session", b"sshd-auth"), "linux/sshd"),
+    **dict.fromkeys((b"sudo", b"sudo-rs"), "linux/sudo"),
+    **dict.fromkeys((b"cron", b"crond", b"crontab"), "linux/cron"),
+    **dict.fromkeys((b"clamd", b"clamonacc", b"freshclam"), "linux/clamav"),
+    b"vsftpd": "linux/vsftpd",
+    b"guacd": "linux/guacamole",
+}
+_ERROR_LOGS = {b"apache-errorlog": "apache", b"nginx-errorlog": "nginx"}
+
+
+def decoded_values(event: Event) -> dict[bytes, bytes]:
+    """Return the log and all fields of the decoders, and `Computer`, `User` and `program_name`."""
+    return {
+        b"computer": event.hostname,
+        b"user": event.static.get("dstuser", b""),
+        b"programname": event.program_name or b"",
+        **{field_key(name): value for name, value in event.by_name.items()},
+        **{field_key(name.encode()): value for name, value in event.static.items()},
+        WHOLE_TEXT: event.log,
+    }
+
+
+def _read_syslog(event: Event) -> list[SigmaRecord]:
+    sources: tuple[str, ...] = ()
+    if event.program_name is not None:
+        service = _SERVICES.get(event.program_name.lower())
+        sources = (*_SYSLOG, service) if service else _SYSLOG
+    if event.decoder is not None and event.decoder.name in _ERROR_LOGS:
+        sources = (*sources, _ERROR_LOGS[event.decoder.name])
+    # Keywords also name the program, which stands in the header.
+    return [SigmaRecord(sources, decoded_values(event) | {WHOLE_TEXT: event.full_log})] if sources else []
+
+
+def _read_request(event: Event) -> list[SigmaRecord]:
+    source, static = "webserver", event.static
+    host = referrer = agent = server = b""
+    if found := _ACCESS.match(event.log):
+        host, client, user, request, status, referrer, agent = found.groups(b"")
+        method, _, url = (request.rpartition(b" HTTP/")[0] or request).partition(b" ")
+        if _SQUID_RESULT.match(event.log, found.end()):
+            source = "proxy"
+    elif found := _SQUID.match(event.log):
+        source = "proxy"
+        client, status, method, url, user, server = found.groups()
+    elif event.category == "web-log" and "url" in static and "id" in static:
+        client, user, method = (static.get(name, b"") for name in ("srcip", "srcuser", "protocol"))
+        url, status = static["url"], static["id"]
+        referrer, agent = event.by_name.get(b"referrer", b""), event.by_name.get(b"user_agent", b"")
+    else:
+        return []
+    values = {
+        WHOLE_TEXT: event.log,
+        b"cs-username": user,
+        b"cs-method": method,
+        b"sc-status": status,
+        b"dstip": server,
+        **dict.fromkeys((b"c-ip", b"srcip"), client),
+        **dict.fromkeys((b"cs-referer", b"cs-referrer"), referrer),
+        **dict.fromkeys((b"cs-user-agent", b"c-useragent"), agent),
+    }
+    return [SigmaRecord((source,), values | _url_values(url, host))]
+
+
+def _url_values(url: bytes, host: bytes) -> dict[bytes, bytes]:
+    """Return the parts of a URL. Public rules use `uri` with and without host, and `query` with and without path."""
+    found = _URL.match(url)
+    assert found is not None
+    target = found[2]
+    path, _, query = target.partition(b"?")
+    _, dot, extension = path.rpartition(b"/")[2].rpartition(b".")
+    return {
+        **dict.fromkeys((b"cs-host", b"r-dns"), found[1] or host),
+        **dict.fromkeys((b"c-uri", b"cs-uri"), _either(url, target)),
+        **dict.fromkeys((b"c-uri-stem", b"cs-uri-stem"), path),
+        **dict.fromkeys((b"c-uri-query", b"cs-uri-query"), _either(target, query)),
+        b"c-uri-extension": extension if dot else b"",
+    }
+
+
+def _either(whole: bytes, part: bytes) -> bytes:
+    return whole + SEPARATOR + part if part and part != whole else whole
+
+
+def _read_query(event: Event) -> list[SigmaRecord]:
+    pattern = _QUERIES.get(event.program_name)
+    if pattern is None or event.log.startswith(b"{") or not (found := pattern.search(event.log)):
+        return []
+    values = {b"query": found["name"].removesuffix(b"."), b"recordtype": found["type"], b"srcip": found["ip"]}
+    return [SigmaRecord(("dns",), values)]
+
+
+def _read_fortigate(event: Event) -> list[SigmaRecord]:
+    log = event.full_log
+    if b' type="event"' not in log or b" logid=" not in log:
+        return []
+    values = {field_key(name): quoted or bare for name, quoted, bare in _FORTIGATE_PAIR.findall(log)}
+    return [SigmaRecord(("fortigate/event",), values)]
+
+
+READERS = (
+    RecordReader(_read_syslog, dict.fromkeys([*_SYSLOG, *_SERVICES.values(), *_ERROR_LOGS.values()])),
+    RecordReader(_read_request, {"webserver": _REQUEST_FIELDS, "proxy": _REQUEST_FIELDS}),
+    RecordReader(_read_query, {"dns": "query record_type src_ip"}),
+    RecordReader(_read_fortigate, {"fortigate/event": None}),
+)

@@ -1,0 +1,40 @@
+"""All public rules for Windows on recorded attacks, against the matches of two other engines."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from garrison.alerts.record import Context, log_test_object
+from garrison.analysis.compile import compile_program
+from garrison.analysis.load import load_folder
+from garrison.analysis.run import Analyzer
+from garrison.ruleset import FOLDER
+from garrison.sigma.convert import SourceOptions, convert
+from garrison.sigma.rule_ids import RuleNumbers
+from tests.sigma.lab import set_file, starter
+from tests.sigma.recorded_attacks import matched_uuids, public_rules, recorded_events
+from tests.support.reference import reference_path
+
+CONTEXT = Context(manager_name="manager")
+
+
+@pytest.mark.slow
+def test_all_attacks_are_seen_and_the_tree_answers_as_before() -> None:
+    folder, source = reference_path("sigma"), load_folder(FOLDER)
+    conversion = convert(public_rules(folder), SourceOptions(), RuleNumbers().number_of)
+    assert len(conversion.rules) >= 2_839
+    program = compile_program(replace(source, rules=(*source.rules, set_file(conversion))))
+    loaded, without = Analyzer(program, host_name=b"m"), Analyzer(starter(), host_name=b"m")
+    unindexed = Analyzer(program, host_name=b"m", tries_all=True)
+    additional = []
+    for event in recorded_events(folder):
+        verdict, before = loaded.analyze(event.arrival), without.analyze(event.arrival)
+        assert verdict is not None and before is not None and verdict.is_alert == before.is_alert
+        assert log_test_object(verdict, CONTEXT, "1.0") == log_test_object(before, CONTEXT, "1.0")
+        matched = matched_uuids(verdict)
+        assert event.expected <= matched == matched_uuids(unindexed.analyze(event.arrival)), event.name
+        additional += [event.name for _ in matched - event.expected - event.disputed]
+    # Two rules for the user SYSTEM match events 4688, for which the other engines have no field User.
+    assert additional == ["otrf-1158", "otrf-1255"]

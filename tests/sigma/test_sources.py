@@ -1,0 +1,96 @@
+"""Each log source finds its own logs with the right fields, and no others."""
+
+from __future__ import annotations
+
+import json
+from functools import cache
+
+import pytest
+
+from tests.sigma.lab import SigmaLab, rule, windows
+
+HEAD = "Dec 10 06:55:46 gate "
+AUDIT = "msg=audit(1795600000.123:45):"
+CALL = f'type=SYSCALL {AUDIT} syscall=59 a0=55 pid=9 uid=0 exe="/usr/bin/dash"\x1dSYSCALL=execve UID="root"'
+TIME = "[10/Dec/2026:06:55:46 +0000]"
+PROCESS = "product: {}, category: process_creation".format
+SERVICE = "product: {}, service: {}".format
+
+# fmt: off
+CASES: dict[str, tuple[str, str, object]] = {
+    "sysmon": (PROCESS("windows"), "{Image: a.exe}", windows(1, Image="a.exe")),
+    "other-event": ("product: windows, category: network_connection", "{Image: a.exe}", windows(3, Image="a.exe")),
+    "other-channel": (SERVICE("windows", "system"), "{Image: a.exe}", windows(1, "System", Image="a.exe")),
+    "security": (PROCESS("windows"), r"{Image: b.exe, ParentImage: p.exe, User: 'D\ana', IntegrityLevel: High}",
+        windows(4688, "Security", NewProcessName="b.exe", ParentProcessName="p.exe", SubjectUserName="ana", SubjectDomainName="D", TargetUserName="-", MandatoryLabel="S-1-16-12288")),
+    "policy": (SERVICE("windows", "security"), "{AuditPolicyChanges|contains: '%%8448'}", windows(4719, "Security", AuditPolicyChanges="%%8448")),
+    "key-added": ("product: windows, category: registry_add", "{TargetObject: k}", windows(12, EventType="CreateKey", TargetObject="k")),
+    "key-deleted": ("product: windows, category: registry_delete", "{TargetObject: k}", windows(12, EventType="DeleteKey", TargetObject="k")),
+    "powershell-7": ("product: windows, category: ps_script", "{ScriptBlockText: s}", windows(4104, "PowerShellCore/Operational", ScriptBlockText="s")),
+    "defender": ("category: antivirus", "{Signature: EICAR}", windows(1116, "Microsoft-Windows-Windows Defender/Operational", **{"Threat Name": "EICAR"})),
+    "linux-sysmon": (PROCESS("linux"), "{CommandLine: a && b}",
+        HEAD + 'sysmon: <Event><System><EventID>1</EventID></System><EventData><Data Name="CommandLine">a &amp;&amp; b</Data></EventData></Event>'),
+    "audit-process": (PROCESS("linux"), "{Image: /usr/bin/dash, CommandLine: sh -c a b 20, CurrentDirectory: /tmp, User: root}",
+        f'node=n {CALL} node=n type=EXECVE {AUDIT} argc=4 a0="sh" a1="-c" a2_len=6 a2[0]=6120 node=n type=EXECVE {AUDIT}  a2[1]=62 a3="20" node=n type=CWD {AUDIT} cwd="/tmp"'),
+    "audit-alone": (PROCESS("linux"), "{Image|endswith: /id}", f'type=EXECVE {AUDIT} argc=1 a0="id"'),
+    "audit-file": ("product: linux, category: file_event", "{TargetFilename: /etc/x}", f'{CALL} type=CWD {AUDIT} cwd="/tmp" type=PATH {AUDIT} name="../etc/x" nametype=CREATE'),
+    "audit-path": (SERVICE("linux", "auditd"), "{type: PATH, name: /b}", f'{CALL} type=PATH {AUDIT} name="/a" type=PATH {AUDIT} name="/b"'),
+    "audit-call": (SERVICE("linux", "auditd"), "{SYSCALL: execve, a0: 26}", CALL.replace("a0=55", "a0=26")),
+    "audit-user": (SERVICE("linux", "auditd"), "{op: login, res: failed}", f"type=USER_LOGIN {AUDIT} pid=1 msg='op=login res=failed'"),
+    "sshd": (SERVICE("linux", "sshd"), "[odd knock]", HEAD + "sshd-session[7]: an odd knock"),
+    "cron": (SERVICE("linux", "cron"), "[odd knock]", HEAD + "CRON[7]: an odd knock"),
+    "nginx": ("service: nginx", "[signal 6]", "2026/11/25 10:00:01 [alert] 12#12: worker process 13 exited on signal 6"),
+    "web": ("category: webserver", "{cs-uri-stem: /a.php, cs-uri-query|all: ['q=1 2', '/a.php?*'], sc-status: 404, cs-referer: null, cs-user-agent: curl}",
+        f'2001:db8::1 - - {TIME} "GET /a.php?q=1 2 HTTP/1.1" 404 12 "-" "curl"'),
+    "web-host": ("category: webserver", "{cs-host: example.org, cs-username: ana}", f'example.org:443 192.0.2.1 - ana {TIME} "GET / HTTP/2.0" 200 1'),
+    "squid": ("category: proxy", "{cs-host: example.org, c-uri-extension: exe, dst_ip: 192.0.2.9}",
+        "1795600000.123     12 192.0.2.1 TCP_MISS/200 9 GET http://example.org:81/a.exe? - HIER_DIRECT/192.0.2.9 text/plain"),
+    "squid-combined": ("category: proxy", "{cs-host: example.org, c-useragent: curl}",
+        f'192.0.2.1 - - {TIME} "CONNECT example.org:443 HTTP/1.1" 200 9 "-" "curl" TCP_TUNNEL:HIER_DIRECT'),
+    "bind": ("category: dns", "{query: a.example, record_type: TXT}", HEAD + "named[9]: client @0x7f 192.0.2.1#4000 (a.example): query: a.example IN TXT +E(0)K (192.0.2.2)"),
+    "dnsmasq": ("category: dns", "{query: b.example}", HEAD + "dnsmasq[9]: query[A] b.example from 192.0.2.1"),
+    "unbound": ("category: dns", "{query: c.example}", HEAD + "unbound[9]: [9:0] info: 192.0.2.1 c.example. A IN"),
+    "zeek": ("category: dns", "{answer: two}", {"id.orig_h": "192.0.2.1", "trans_id": 1, "answers": ["one", "two"]}),
+    "fortigate": (SERVICE("fortigate", "event"), "{action: Add, cfgpath: system.admin}", 'date=2026-12-10 logid="0100044547" type="event" action="Add" cfgpath="system.admin"'),
+    "cloudtrail": (SERVICE("aws", "cloudtrail"), "{eventName: Run, errorCode: null, requestParameters.list.enable: false, requestParameters|contains: '\"enable\":true'}",
+        {"integration": "aws", "aws": {**{f"pad{n}": n for n in range(300)}, "eventSource": "s", "eventName": "Run", "awsRegion": "r", "errorCode": None, "requestParameters": {"list": [{"enable": True}, {"enable": False}]}}}),
+    "m365": (SERVICE("m365", "audit"), "{Operation: New-InboxRule, Parameters|contains: ForwardTo}",
+        {"integration": "office365", "office365": {"Workload": "Exchange", "Operation": "New-InboxRule", "Parameters": [{"Name": "ForwardTo"}]}}),
+    "entra-audit": (SERVICE("azure", "auditlogs"), "{Category: Policy, properties.message: Add policy}",
+        {"category": "AuditLogs", "properties": {"category": "Policy", "loggedByService": "s", "activityDisplayName": "Add policy"}}),
+    "entra-sign-in": (SERVICE("azure", "signinlogs"), "{Status: Success}", {"conditionalAccessStatus": "notApplied", "userPrincipalName": "u", "status": {"errorCode": 0}}),
+    "github": (SERVICE("github", "audit"), "{action: repo.destroy}", {"integration": "github", "github": {"action": "repo.destroy"}}),
+    "kubernetes": (SERVICE("kubernetes", "audit"), "{apiGroup: apps}", {"auditID": "1", "verb": "patch", "objectRef": {"apiGroup": "apps"}}),
+    "macos": (PROCESS("macos"), "{Image: /bin/ls, CommandLine: ls -l}",
+        {"mach_time": 1, "event_type": 9, "event": {"exec": {"target": {"executable": {"path": "/bin/ls"}}, "args": ["ls", "-l"]}}}),
+    "equal-names": ("product: opencanary, category: application", "{logtype: 2000, a.b: 2}", '{"node_id":"n","logtype":2000,"a":{"b":1,"b":2}}'),
+}
+# fmt: on
+
+
+@cache
+def lab() -> SigmaLab:
+    return SigmaLab(*(rule(selection, source, name) for name, (source, selection, _) in CASES.items()))
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_a_log_matches_the_rule_of_its_source_alone(name: str) -> None:
+    log = CASES[name][2]
+    assert lab().titles(log if isinstance(log, str) else json.dumps(log)) == [name]
+
+
+@pytest.mark.parametrize(
+    "log",
+    [
+        HEAD + "sysmon: <Event><System>",
+        f'type=EXECVE {AUDIT} a0=4 a1= a2[="',
+        f'192.0.2.1 - - {TIME} "" 400 0',
+        '{"integration":["aws"],"properties":7,"mach_time":1,"event_type":{}}',
+        '{"mach_time":1,"event_type":9,"x":[1e999,"\udcff",99999999999999999999999]}',
+        '{"auditType":' + "[" * 400 + "]" * 400 + "}",
+        '{"auditType":',
+    ],
+    ids=range(7),
+)
+def test_damaged_logs_match_nothing(log: str) -> None:
+    assert lab().titles(log) == []
