@@ -6,7 +6,9 @@ import asyncio
 
 import pytest
 
-from garrison.ground.tasks import Stop, TaskSet, Wakeup, keep_running, pause, run_all, start
+from garrison.ground.clock import SystemClock
+from garrison.ground.errors import FabricError
+from garrison.ground.tasks import Stop, TaskSet, Wakeup, first_of, follow, keep_running, pause, run_all, start
 from tests.support.clock import FakeClock
 
 
@@ -146,3 +148,31 @@ def test_a_duty_that_fails_at_the_end_does_not_begin_again() -> None:
         await asyncio.wait_for(keeping, 10.0)
 
     asyncio.run(scene())
+
+
+def test_the_first_wait_ends_coroutines_but_not_the_futures_of_the_caller() -> None:
+    async def scene() -> None:
+        kept = asyncio.get_running_loop().create_future()
+        done = await first_of(
+            kept, asyncio.Event().wait(), asyncio.sleep(0, "first"), asyncio.sleep(0, "second")
+        )
+        assert done.result() == "first"
+        owner = start(first_of(kept, asyncio.Event().wait()), name="owner")
+        await asyncio.sleep(0)
+        owner.cancel()
+        await asyncio.wait([owner])
+        assert not kept.done() and asyncio.all_tasks() == {asyncio.current_task()}
+
+    asyncio.run(scene())
+
+
+def test_a_table_is_watched_again_unless_the_error_is_a_bug(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("garrison.ground.tasks.WATCH_AGAIN_S", 0.0)
+    ends = iter([FabricError("away"), None, KeyError("bug")])
+
+    async def watch(stop: Stop) -> None:
+        if (error := next(ends)) is not None:
+            raise error
+
+    with pytest.raises(KeyError, match="bug"):
+        asyncio.run(follow(SystemClock(), watch, Stop(), name="table"))

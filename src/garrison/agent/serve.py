@@ -42,7 +42,7 @@ from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import ConfigError, StoreError
 from garrison.ground.log import OssecFormatter, add_file
-from garrison.ground.tasks import Stop, TaskSet, every, start
+from garrison.ground.tasks import Stop, TaskSet, every, first_of
 
 
 class RunOutcome(Enum):
@@ -188,18 +188,11 @@ class AgentRun:
 
     async def _wait_for_end(self, stop: Stop, vital: list[asyncio.Task[None]]) -> None:
         """Return when an end is requested, or when one of the `vital` tasks fails."""
-        ended = start(self._ended.wait(), name="agent.ended")
-        stopped = start(stop.wait(), name="agent.stopped")
-        try:
-            await asyncio.wait({ended, stopped, *vital}, return_when=asyncio.FIRST_COMPLETED)
-            for task in vital:
-                if task.done() and not task.cancelled() and (failure := task.exception()) is not None:
-                    self._log.critical(f"Internal error in {task.get_name()}: {failure!r}. Exiting.")
-                    self._outcome = RunOutcome.FAILED
-        finally:
-            for task in (ended, stopped):
-                task.cancel()
-            await asyncio.gather(ended, stopped, return_exceptions=True)
+        await first_of(self._ended.wait(), stop.wait(), *vital)
+        for task in vital:
+            if task.done() and not task.cancelled() and (failure := task.exception()) is not None:
+                self._log.critical(f"Internal error in {task.get_name()}: {failure!r}. Exiting.")
+                self._outcome = RunOutcome.FAILED
 
     def _end(self, outcome: RunOutcome) -> None:
         self._outcome = outcome

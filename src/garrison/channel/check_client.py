@@ -14,7 +14,7 @@ from collections.abc import Callable
 from garrison.channel.peer_server import Peer
 from garrison.channel.request_client import CANNOT_SEND, NO_SLOT, Requests
 from garrison.ground.clock import Clock
-from garrison.ground.tasks import TaskSet
+from garrison.ground.tasks import TaskSet, first_of
 
 ANSWER_WITHIN_S = 3.5
 """Time for five attempts of the kernel. Half of it cuts agents on lossy lines; twice delays agents that return."""
@@ -55,8 +55,10 @@ class ConnectionChecks:
             asking = self._requests.ask(identity, peer.send, "agent", b"getstate", is_udp=False)
             question = waits.start(asking, name="question")
             limit = waits.start(self._clock.sleep(ANSWER_WITHIN_S), name="limit")
-            await asyncio.wait({question, limit}, return_when=asyncio.FIRST_COMPLETED)
-            if question.done() and question.result() not in (CANNOT_SEND, NO_SLOT):
+            if await first_of(question, limit) is question and question.result() not in (
+                CANNOT_SEND,
+                NO_SLOT,
+            ):
                 return True
             await limit
         finally:

@@ -16,7 +16,7 @@ from garrison.channel.ports import AgentEvent, AgentServerDependencies
 from garrison.channel.status_server import StatusReporter
 from garrison.ground.limits.scheduler import FairScheduler
 from garrison.ground.log import ProgramAdapter
-from garrison.ground.tasks import TaskSet
+from garrison.ground.tasks import TaskSet, first_of
 from garrison.wire.agent_frame import count_frames
 
 MAX_FULL_S = 10.0
@@ -194,9 +194,7 @@ class EventIntake:
         waits = TaskSet("room")
         try:
             room = waits.start(self._deps.events.room(), name="room")
-            limit = waits.start(self._deps.clock.sleep(MAX_FULL_S), name="limit")
-            await asyncio.wait({room, limit}, return_when=asyncio.FIRST_COMPLETED)
-            if not room.done():
+            if await first_of(room, self._deps.clock.sleep(MAX_FULL_S)) is not room:
                 self._on_overload()
             await room
         finally:

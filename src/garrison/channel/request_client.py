@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from garrison.config.model import InternalOptions
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
-from garrison.ground.tasks import TaskSet
+from garrison.ground.tasks import first_of
 from garrison.wire import control
 
 Sender = Callable[[bytes], bool]
@@ -61,10 +61,8 @@ class Requests:
             return True
         mine: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._queue.append(mine)
-        task_set = TaskSet("request.slot")
         try:
-            limit = task_set.start(self._clock.sleep(self._options.remoted_request_timeout_s), name="limit")
-            await asyncio.wait({limit, mine}, return_when=asyncio.FIRST_COMPLETED)
+            await first_of(mine, self._clock.sleep(self._options.remoted_request_timeout_s))
             return mine.done()
         except asyncio.CancelledError:
             if mine.done():
@@ -72,7 +70,6 @@ class Requests:
             raise
         finally:
             mine.cancel()
-            await task_set.end()
 
     def _give_slot(self) -> None:
         """Passes the slot to the request that waits longest, or frees it."""
@@ -89,7 +86,6 @@ class Requests:
         counter = self._new_counter()
         question = _Question(agent)
         self._open[counter] = question
-        task_set = TaskSet("request")
         try:
             message = control.encode_request(counter, target, payload)
             if is_udp:
@@ -97,29 +93,17 @@ class Requests:
                     return TOO_MANY_TRIES
             elif not send(message):
                 return CANNOT_SEND
-            return await self._wait(question, task_set)
+            await first_of(question.answer, self._clock.sleep(self._options.remoted_response_timeout_s))
+            return question.answer.result() if question.answer.done() else NO_ANSWER
         finally:
             del self._open[counter]
-            await task_set.end()
-
-    async def _wait(self, question: _Question, task_set: TaskSet) -> bytes:
-        limit = task_set.start(self._clock.sleep(self._options.remoted_response_timeout_s), name="limit")
-        await asyncio.wait({limit, question.answer}, return_when=asyncio.FIRST_COMPLETED)
-        return question.answer.result() if question.answer.done() else NO_ANSWER
 
     async def _send_until_acked(self, send: Sender, message: bytes, question: _Question) -> bool:
         pause = self._options.remoted_request_rto_sec + self._options.remoted_request_rto_msec / 1000
         for _ in range(self._options.remoted_max_attempts):
             if not send(message):
                 return False
-            task_set = TaskSet("request.resend")
-            waits = {
-                task_set.start(question.acked.wait(), name="ack"),
-                task_set.start(self._clock.sleep(pause), name="pause"),
-                question.answer,
-            }
-            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
-            await task_set.end()
+            await first_of(question.answer, question.acked.wait(), self._clock.sleep(pause))
             if question.acked.is_set() or question.answer.done():
                 return True
         return False

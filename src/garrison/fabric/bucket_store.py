@@ -63,7 +63,7 @@ from garrison.fabric.stream_load import (
 )
 from garrison.fabric.stream_sink import Message, store_messages
 from garrison.ground.errors import Conflict, EngineAway, FabricError, KeyTaken, PeerError, WrongRevision
-from garrison.ground.tasks import Stop, start
+from garrison.ground.tasks import Stop, first_of, start
 
 if TYPE_CHECKING:
     from garrison.fabric.connection_client import EngineConnection
@@ -314,9 +314,7 @@ class EngineBucket:
 
         Ends when the consumer is lost or silent, or at `stop`.
         """
-        feed = MessageFeed(
-            start(self._connection.first(session.lost.wait(), stop.wait()), name="fabric.ending")
-        )
+        feed = MessageFeed(start(first_of(session.lost.wait(), stop.wait()), name="fabric.ending"))
         inbox = session.client.new_inbox()
         consumer, subscription = "", None
         try:

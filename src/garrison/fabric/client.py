@@ -27,7 +27,7 @@ from garrison.fabric.link import Answer, Bucket, FileStore, NodeAway, check_size
 from garrison.fabric.session_client import EngineSession
 from garrison.ground.errors import EngineAway, FabricError, PeerError
 from garrison.ground.log import printable
-from garrison.ground.tasks import Stop, start
+from garrison.ground.tasks import Stop, first_of
 
 log = logging.getLogger(__name__)
 
@@ -147,7 +147,7 @@ class EngineLink(EngineConnection):
                             yield queue.popleft()
                             continue
                         arrived.clear()
-                        await self.first(arrived.wait(), session.lost.wait(), stop.wait())
+                        await first_of(arrived.wait(), session.lost.wait(), stop.wait())
                 finally:
                     if not session.lost.is_set():
                         await _unsubscribe(subscription)
@@ -181,18 +181,10 @@ class EngineLink(EngineConnection):
 
     async def _request(self, session: EngineSession, subject: str, data: bytes, timeout_s: float) -> Msg:
         """The answer. Ends when the connection is lost; the library alone would wait for the whole timeout."""
-        asking = start(session.client.request(subject, data, timeout=timeout_s), name="fabric.call")
-        losing = start(session.lost.wait(), name="fabric.lost")
-        try:
-            await asyncio.wait({asking, losing}, return_when=asyncio.FIRST_COMPLETED)
-            if not asking.done():
-                raise nats.errors.ConnectionClosedError
-            message: Msg = asking.result()
-            return message
-        finally:
-            for task in (asking, losing):
-                task.cancel()
-            await asyncio.gather(asking, losing, return_exceptions=True)
+        done = await first_of(session.client.request(subject, data, timeout=timeout_s), session.lost.wait())
+        if not isinstance(message := done.result(), Msg):
+            raise nats.errors.ConnectionClosedError
+        return message
 
     def serve(self, command: str, answer: Answer) -> None:
         self._calls.answers[command] = answer

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Coroutine, Sequence
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
 
 from nats.aio.client import Client
 
@@ -28,7 +28,7 @@ from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import EngineAway, FabricError
 from garrison.ground.limits.rate import RateLimit
-from garrison.ground.tasks import Backoff, Stop, pause, start
+from garrison.ground.tasks import Backoff, Stop, first_of, pause
 
 if TYPE_CHECKING:
     from garrison.fabric.bucket_store import EngineBucket
@@ -133,7 +133,7 @@ class EngineConnection:
         try:
             await self._calls.listen(session)  # before other nodes see this one as connected
             self._use(session)
-            await self.first(session.lost.wait(), stop.wait())
+            await first_of(session.lost.wait(), stop.wait())
             return True
         except FabricError as error:
             log.warning("The cluster engine at %s cannot be used: %s", member, error)
@@ -210,21 +210,9 @@ class EngineConnection:
     async def wait_session(self, stop: Stop) -> bool:
         """Waits for a session and returns True; False at `stop`."""
         while not stop.is_set() and not self.is_connected():
-            await self.first(self.connected.wait(), stop.wait(), within_s=1.0)
+            await first_of(self.connected.wait(), stop.wait(), self._clock.sleep(1.0))
         return not stop.is_set()
 
     async def pause_before_retry(self, stop: Stop) -> bool:
         """Pauses with jitter, so that not all watches begin again at once; False at `stop`."""
         return await pause(self._clock, _RETRY_S + self._entropy.below(200) / 1000, stop)
-
-    async def first(self, *waits: Coroutine[Any, Any, Any], within_s: float | None = None) -> None:
-        """Returns when the first of `waits` is done, or after `within_s`, and cancels the others."""
-        tasks = [start(wait, name="fabric.wait") for wait in waits]
-        if within_s is not None:
-            tasks.append(start(self._clock.sleep(within_s), name="fabric.wait"))
-        try:
-            await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)

@@ -26,7 +26,7 @@ from garrison.fabric.terms import How, note_term
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, KeyTaken, WrongRevision
 from garrison.ground.log import printable
-from garrison.ground.tasks import Stop, TaskSet, keep_running, pause
+from garrison.ground.tasks import Stop, TaskSet, follow, keep_running, pause
 
 log = logging.getLogger(__name__)
 
@@ -269,20 +269,18 @@ class Lease:
             self._become(None)
 
     async def _follow(self, stop: Stop) -> None:
-        while not stop.is_set():
-            try:
-                bucket = await self._link.bucket("lease", ttl_s=LEASE_S)
-                async for change in bucket.watch(stop):
-                    if isinstance(change, BucketEntry):
-                        if change.revision > self._seen_revision:
-                            self._see(change)
-                    elif not isinstance(change, CaughtUp):
-                        self._seen_revision = 0
-                        if not self._owns:
-                            self._become(None)
-            except FabricError as error:
-                log.debug("lease not readable: %s", error)
-            await pause(self._clock, 1.0, stop)
+        await follow(self._clock, self._watch_table, stop, name="lease")
+
+    async def _watch_table(self, stop: Stop) -> None:
+        bucket = await self._link.bucket("lease", ttl_s=LEASE_S)
+        async for change in bucket.watch(stop):
+            if isinstance(change, BucketEntry):
+                if change.revision > self._seen_revision:
+                    self._see(change)
+            elif not isinstance(change, CaughtUp):
+                self._seen_revision = 0
+                if not self._owns:
+                    self._become(None)
 
 
 def _value_of(node: str, instance: str) -> bytes:

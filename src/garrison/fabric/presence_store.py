@@ -17,7 +17,7 @@ from garrison.ground import version
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, KeyTaken, PeerError, Refused, WrongRevision
 from garrison.ground.log import printable
-from garrison.ground.tasks import Stop, TaskSet, keep_running, pause
+from garrison.ground.tasks import Stop, TaskSet, follow, keep_running, pause
 
 log = logging.getLogger(__name__)
 
@@ -216,20 +216,18 @@ class Presence:
                 log.debug("presence not deleted, it expires: %s", error)
 
     async def _follow(self, stop: Stop) -> None:
-        while not stop.is_set():
-            try:
-                bucket = await self._link.bucket("nodes", ttl_s=ENTRY_S)
-                async for change in bucket.watch(stop):
-                    if isinstance(change, CaughtUp):
-                        self.settled.set()
-                    elif isinstance(change, BucketEntry):
-                        self._take(change)
-                    elif change.key in self._others:
-                        del self._others[change.key]
-                        self._notify()
-            except FabricError as error:
-                log.debug("presence not readable: %s", error)
-            await pause(self._clock, 1.0, stop)
+        await follow(self._clock, self._watch_table, stop, name="presence")
+
+    async def _watch_table(self, stop: Stop) -> None:
+        bucket = await self._link.bucket("nodes", ttl_s=ENTRY_S)
+        async for change in bucket.watch(stop):
+            if isinstance(change, CaughtUp):
+                self.settled.set()
+            elif isinstance(change, BucketEntry):
+                self._take(change)
+            elif change.key in self._others:
+                del self._others[change.key]
+                self._notify()
 
     def _take(self, entry: BucketEntry) -> None:
         try:

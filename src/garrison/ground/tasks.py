@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 
 from garrison.ground.clock import Clock, finish_alarm
 from garrison.ground.entropy import Entropy
+from garrison.ground.errors import FabricError
 
 log = logging.getLogger(__name__)
 
@@ -21,6 +22,9 @@ FIRST_AGAIN_S = 1.0
 MAX_AGAIN_S = 60.0
 """Pause before a failed task starts again. Half of it doubles the tracebacks of a lasting error; twice as much doubles
 the time without the task after the error is gone."""
+
+WATCH_AGAIN_S = 1.0
+"""Halved, an engine without a majority gets twice as many requests; doubled, tables stay stale longer after an outage."""
 
 
 class Stop:
@@ -110,6 +114,16 @@ async def every(
             log.exception("%s failed; next try in %s s", name, interval_s)
 
 
+async def follow(clock: Clock, watch: Callable[[Stop], Awaitable[None]], stop: Stop, *, name: str) -> None:
+    """Follow a table of the cluster until `stop`: run `watch(stop)` again after it ends or loses the engine."""
+    while not stop.is_set():
+        try:
+            await watch(stop)
+        except FabricError as error:
+            log.debug("%s not readable: %s", name, error)
+        await pause(clock, WATCH_AGAIN_S, stop)
+
+
 async def keep_running(
     clock: Clock,
     duty: Callable[[Stop], Awaitable[object]],
@@ -153,6 +167,22 @@ async def run_all(*work: Coroutine[Any, Any, T], name: str) -> list[T]:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
+
+
+async def first_of(*waits: Coroutine[Any, Any, Any] | asyncio.Future[Any]) -> asyncio.Future[Any]:
+    """Return the wait that is done first, with its result or its error. Among several, the earliest argument wins.
+
+    The other coroutines are cancelled and awaited. Tasks and futures run on, because they belong to the caller.
+    """
+    futures = [each if isinstance(each, asyncio.Future) else start(each, name="wait") for each in waits]
+    own = [each for each in futures if each not in waits]
+    try:
+        await asyncio.wait(futures, return_when=asyncio.FIRST_COMPLETED)
+        return next(each for each in futures if each.done())
+    finally:
+        for task in own:
+            task.cancel()
+        await asyncio.gather(*own, return_exceptions=True)
 
 
 class TaskSet:

@@ -15,8 +15,8 @@ from garrison.fabric.link import Bucket, BucketEntry, CaughtUp, ClusterLink, Rem
 from garrison.fabric.table_id import TableId, decode_table_id, is_mass_removal, read_table_id
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
-from garrison.ground.errors import EngineLost, FabricError, PeerError
-from garrison.ground.tasks import Stop, pause
+from garrison.ground.errors import EngineLost, PeerError
+from garrison.ground.tasks import Stop, follow, pause
 from garrison.registry import model
 from garrison.registry.agent_table import AgentTable
 from garrison.registry.keys_view import RegistryView
@@ -71,12 +71,12 @@ class RegistrySync:
 
     async def run(self, stop: Stop) -> None:
         """Applies the engine's changes until `stop`."""
+        await follow(self._clock, self._watch_table, stop, name="registry")
+
+    async def _watch_table(self, stop: Stop) -> None:
+        """Watches again at once when another table replaces the followed one."""
         while not stop.is_set():
-            try:
-                await self._follow(await self.bucket(), stop)
-            except FabricError as error:
-                log.debug("registry not readable: %s", error)
-                await pause(self._clock, 1.0, stop)
+            await self._follow(await self.bucket(), stop)
 
     async def bucket(self) -> Bucket:
         """The bucket `agents`."""

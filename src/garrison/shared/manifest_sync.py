@@ -15,7 +15,7 @@ from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import EngineAway, FabricError, PeerError
 from garrison.ground.log import ClusterAdapter, printable
-from garrison.ground.tasks import Stop, pause
+from garrison.ground.tasks import Stop, follow
 from garrison.shared import manifest
 from garrison.shared.manifest import SharedItem
 from garrison.shared.planner import SharedPlanner
@@ -63,14 +63,12 @@ class ManifestSync:
 
     async def run(self, stop: Stop) -> None:
         """Follows the manifest until `stop`."""
-        while not stop.is_set():
-            try:
-                self._bucket = await self._link.bucket("manifest")
-                self._store = await self._link.files("shared")
-                await self._watch(self._bucket, stop)
-            except FabricError as error:
-                log.debug("manifest not readable: %s", error)
-                await pause(self._clock, 1.0, stop)
+        await follow(self._clock, self._watch_table, stop, name="manifest")
+
+    async def _watch_table(self, stop: Stop) -> None:
+        self._bucket = await self._link.bucket("manifest")
+        self._store = await self._link.files("shared")
+        await self._watch(self._bucket, stop)
 
     async def _watch(self, bucket: Bucket, stop: Stop) -> None:
         fresh: dict[str, SharedItem] | None = {}

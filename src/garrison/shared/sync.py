@@ -29,7 +29,7 @@ from garrison.ground.entropy import Entropy
 from garrison.ground.errors import StoreError
 from garrison.ground.files import make_folder, write_atomic
 from garrison.ground.log import ClusterAdapter, printable
-from garrison.ground.tasks import Stop, TaskSet, keep_running, pause
+from garrison.ground.tasks import Stop, TaskSet, first_of, keep_running, pause
 from garrison.shared import manifest, merge
 from garrison.shared.change_store import SharedFileChanges
 from garrison.shared.generated_store import GeneratedFiles
@@ -122,16 +122,7 @@ class SharedFiles:
             while not stop.is_set():
                 self._wake.clear()
                 await self.round()
-                await self._wait_for_next_round(stop)
-        finally:
-            await task_set.end()
-
-    async def _wait_for_next_round(self, stop: Stop) -> None:
-        task_set = TaskSet("shared.turn")
-        turn = task_set.start(pause(self._clock, ROUND_S, stop), name="pause")
-        wake = task_set.start(self._wake.wait(), name="wake")
-        try:
-            await asyncio.wait({turn, wake}, return_when=asyncio.FIRST_COMPLETED)
+                await first_of(pause(self._clock, ROUND_S, stop), self._wake.wait())
         finally:
             await task_set.end()
 

@@ -21,7 +21,7 @@ from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import ConfigError, Fault
 from garrison.ground.processes import die_with_parent, exit_text
-from garrison.ground.tasks import Backoff, Stop, pause, start
+from garrison.ground.tasks import Backoff, Stop, first_of, pause, start
 from garrison.workers.control_link import Answering, ControlLink
 from garrison.workers.messages import ChildFailed, EndChild, Message
 
@@ -171,12 +171,10 @@ class Child:
     async def _watch(self, process: asyncio.subprocess.Process, link: ControlLink, stop: Stop) -> None:
         """Returns when the process has ended. Ends it when it is silent, when its stream is cut, or at `stop`."""
         gone = start(process.wait(), name=f"{self.role.name}.gone")
-        asked = start(stop.wait(), name=f"{self.role.name}.stop")
-        cut = start(link.closed.wait(), name=f"{self.role.name}.cut")
         try:
-            while not (gone.done() or asked.done() or cut.done()):
+            while not (gone.done() or stop.is_set() or link.closed.is_set()):
                 checked_at = self._clock.monotonic()
-                await asyncio.wait({gone, asked, cut}, timeout=1.0, return_when=asyncio.FIRST_COMPLETED)
+                await first_of(gone, stop.wait(), link.closed.wait(), asyncio.sleep(1.0))
                 if self._clock.monotonic() - checked_at > LATE_S:
                     self._last_message_at = self._clock.monotonic()  # its messages are not read yet
                 silent_s = self._clock.monotonic() - self._last_message_at
@@ -189,7 +187,7 @@ class Child:
                     )
                     process.kill()
                     break
-            if asked.done():
+            if stop.is_set():
                 link.send(EndChild())
             await asyncio.wait({gone}, timeout=END_WITHIN_S)
             if not gone.done():
@@ -202,25 +200,19 @@ class Child:
                 process.kill()
                 await gone
         finally:
-            task_set = [asked, cut]
-            for task in task_set:
-                task.cancel()
-            await asyncio.gather(*task_set, return_exceptions=True)
             if not gone.done():
                 process.kill()
                 await asyncio.gather(gone, return_exceptions=True)
 
 
-async def run_together(children: list[Child], stop: Stop, name: str) -> None:
+async def run_together(children: list[Child], stop: Stop) -> None:
     """Keeps all children running until `stop`. The first one with a fault in its configuration ends the others."""
     ending_all = Stop()
     tasks = [start(child.run(ending_all), name=child.role.name) for child in children]
-    asked = start(stop.wait(), name=name)
     try:
-        await asyncio.wait({*tasks, asked}, return_when=asyncio.FIRST_COMPLETED)
+        await first_of(*tasks, stop.wait())
     finally:
         ending_all.set()
-        asked.cancel()
         done = await asyncio.gather(*tasks, return_exceptions=True)
     for failure in done:
         if isinstance(failure, BaseException):

@@ -20,7 +20,7 @@ from garrison.agent.connection.session import AgentSession
 from garrison.agent.log import AgentLog
 from garrison.config.model import ServerConfig
 from garrison.ground.clock import Clock
-from garrison.ground.tasks import start
+from garrison.ground.tasks import first_of
 
 SETTLE_S = 0.2
 """Interval at which the agent asks the kernel what the peer acknowledged. Half of it wakes a busy agent twice as often;
@@ -177,13 +177,7 @@ class AgentSessionDriver:
     async def _sleep_until(self, at: float | None) -> None:
         if self._wake.is_set():
             await asyncio.sleep(0)
-            return
-        tasks = {start(self._wake.wait(), name="agent.wake")}
-        if at is not None:
-            tasks.add(start(self._clock.sleep(max(0.001, at - self._clock.monotonic())), name="agent.sleep"))
-        try:
-            await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+        elif at is None:
+            await self._wake.wait()
+        else:
+            await first_of(self._wake.wait(), self._clock.sleep(max(0.001, at - self._clock.monotonic())))

@@ -43,7 +43,7 @@ from garrison.ground.errors import (
     WrongRevision,
 )
 from garrison.ground.limits.rate import RateLimit
-from garrison.ground.tasks import Stop, TaskSet, keep_running, pause
+from garrison.ground.tasks import Stop, TaskSet, follow, keep_running, pause
 
 log = logging.getLogger(__name__)
 
@@ -189,20 +189,18 @@ class SecurityStore:
             keep_running(self._clock, self._make_missing, stop, name="first security"), name="first"
         )
         try:
-            while not stop.is_set():
-                try:
-                    async for change in (await self._bucket()).watch(stop, begins=self._watch_from_start):
-                        if isinstance(change, BucketEntry):
-                            if change.key == KEYS and not await self._is_ours(await self._bucket()):
-                                break
-                            self._accept(change)
-                        elif not isinstance(change, CaughtUp):
-                            log.error("The engine's security data was deleted; this node keeps its copy")
-                except FabricError as error:
-                    log.debug("the security data cannot be read: %s", error)
-                await pause(self._clock, 1.0, stop)
+            await follow(self._clock, self._watch_table, stop, name="security data")
         finally:
             await task_set.end()
+
+    async def _watch_table(self, stop: Stop) -> None:
+        async for change in (await self._bucket()).watch(stop, begins=self._watch_from_start):
+            if isinstance(change, BucketEntry):
+                if change.key == KEYS and not await self._is_ours(await self._bucket()):
+                    break
+                self._accept(change)
+            elif not isinstance(change, CaughtUp):
+                log.error("The engine's security data was deleted; this node keeps its copy")
 
     async def _watch_from_start(self) -> bool:
         """Forget the stored revision, because a new connection may lead to another engine with other revisions."""

@@ -16,10 +16,10 @@ from pathlib import Path
 
 from garrison.fabric.link import BucketEntry, CaughtUp, ClusterLink
 from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, PeerError, StoreError
+from garrison.ground.errors import PeerError, StoreError
 from garrison.ground.files import write_atomic
 from garrison.ground.log import printable
-from garrison.ground.tasks import Stop, pause
+from garrison.ground.tasks import Stop, follow
 
 log = logging.getLogger(__name__)
 
@@ -97,23 +97,21 @@ class DrainMarks:
     async def run(self, stop: Stop) -> None:
         """Follow the marks until `stop`, beginning with the copy on the disk."""
         self._load_copy()
-        while not stop.is_set():
-            try:
-                bucket = await self._link.bucket(BUCKET)
-                seen: set[str] = set()
-                async for change in bucket.watch(stop):
-                    if isinstance(change, CaughtUp):
-                        self._drop_all_but(seen)
-                        self.settled.set()
-                    elif isinstance(change, BucketEntry):
-                        seen.add(change.key)
-                        self._apply(change)
-                    else:
-                        seen.discard(change.key)
-                        self._set(change.key, None)
-            except FabricError as error:
-                log.debug("drained nodes not readable: %s", error)
-            await pause(self._clock, 1.0, stop)
+        await follow(self._clock, self._watch_table, stop, name="drained nodes")
+
+    async def _watch_table(self, stop: Stop) -> None:
+        bucket = await self._link.bucket(BUCKET)
+        seen: set[str] = set()
+        async for change in bucket.watch(stop):
+            if isinstance(change, CaughtUp):
+                self._drop_all_but(seen)
+                self.settled.set()
+            elif isinstance(change, BucketEntry):
+                seen.add(change.key)
+                self._apply(change)
+            else:
+                seen.discard(change.key)
+                self._set(change.key, None)
 
     def _drop_all_but(self, seen: set[str]) -> None:
         for node in [node for node in self._marks if node not in seen]:

@@ -23,7 +23,7 @@ from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, GarrisonError, PeerError, Refused, StoreError
 from garrison.ground.files import write_atomic
 from garrison.ground.log import ClusterAdapter
-from garrison.ground.tasks import Stop, every, pause
+from garrison.ground.tasks import Stop, every, follow
 
 log = ClusterAdapter("Members", "Main")
 module_log = logging.getLogger(__name__)
@@ -129,17 +129,15 @@ class Membership:
 
     async def run(self, stop: Stop) -> None:
         """Follow the list until `stop`."""
-        while not stop.is_set():
-            try:
-                bucket = await self._deps.link.bucket(BUCKET)
-                async for change in bucket.watch(stop):
-                    if isinstance(change, BucketEntry):
-                        await self._apply(change)
-                    elif isinstance(change, Removed):
-                        self._shared_list = None
-            except FabricError as error:
-                module_log.debug("the list of members is not readable: %s", error)
-            await pause(self._clock, 1.0, stop)
+        await follow(self._clock, self._watch_table, stop, name="list of members")
+
+    async def _watch_table(self, stop: Stop) -> None:
+        bucket = await self._deps.link.bucket(BUCKET)
+        async for change in bucket.watch(stop):
+            if isinstance(change, BucketEntry):
+                await self._apply(change)
+            elif isinstance(change, Removed):
+                self._shared_list = None
 
     async def _apply(self, entry: BucketEntry) -> None:
         if entry.key != KEY:

@@ -27,10 +27,10 @@ from garrison.config.home import Home
 from garrison.config.load import digest_of_texts, load_candidate, load_pushed_number, texts_on_disk
 from garrison.fabric.link import BucketEntry, CaughtUp, ClusterLink
 from garrison.ground.clock import Clock
-from garrison.ground.errors import ConfigError, FabricError, GarrisonError, PeerError, StoreError
+from garrison.ground.errors import ConfigError, GarrisonError, PeerError, StoreError
 from garrison.ground.files import make_folder, write_atomic
 from garrison.ground.log import printable
-from garrison.ground.tasks import Stop, every, pause
+from garrison.ground.tasks import Stop, every, follow
 
 log = logging.getLogger(__name__)
 
@@ -80,22 +80,20 @@ class PushedConfig:
 
     async def run(self, stop: Stop) -> None:
         """Follow the versions until `stop`."""
-        while not stop.is_set():
-            try:
-                bucket = await self._link.bucket(BUCKET)
-                seen: dict[str, ConfigVersion] = {}
-                async for change in bucket.watch(stop):
-                    if isinstance(change, CaughtUp):
-                        self._versions, self._is_known = seen, True
-                    elif isinstance(change, BucketEntry):
-                        self._learn(seen, change)
-                    else:
-                        seen.pop(change.key, None)
-                    if self._is_known:
-                        await self._follow()
-            except FabricError as error:
-                log.debug("pushed configuration not readable: %s", error)
-            await pause(self._clock, 1.0, stop)
+        await follow(self._clock, self._watch_table, stop, name="pushed configuration")
+
+    async def _watch_table(self, stop: Stop) -> None:
+        bucket = await self._link.bucket(BUCKET)
+        seen: dict[str, ConfigVersion] = {}
+        async for change in bucket.watch(stop):
+            if isinstance(change, CaughtUp):
+                self._versions, self._is_known = seen, True
+            elif isinstance(change, BucketEntry):
+                self._learn(seen, change)
+            else:
+                seen.pop(change.key, None)
+            if self._is_known:
+                await self._follow()
 
     async def retry(self, stop: Stop) -> None:
         """Retry refused versions and revert edits until `stop`."""

@@ -21,7 +21,7 @@ from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, PeerError, StoreError
 from garrison.ground.files import write_atomic
 from garrison.ground.log import printable
-from garrison.ground.tasks import Stop, every, pause
+from garrison.ground.tasks import Stop, every, follow
 
 log = logging.getLogger(__name__)
 
@@ -82,12 +82,7 @@ class KnownNodes:
     async def run(self, stop: Stop) -> None:
         """Follow the list until `stop`, beginning with the copy on the disk."""
         self._read_copy()
-        while not stop.is_set():
-            try:
-                await self._follow(stop)
-            except FabricError as error:
-                log.debug("known nodes not readable: %s", error)
-            await pause(self._clock, 1.0, stop)
+        await follow(self._clock, self._follow, stop, name="known nodes")
 
     async def _follow(self, stop: Stop) -> None:
         fresh: dict[str, KnownNode] = {}

@@ -37,7 +37,7 @@ from garrison.ground.files import write_atomic
 from garrison.ground.limits.rate import RateLimit
 from garrison.ground.log import ClusterAdapter, printable
 from garrison.ground.processes import die_with_parent, exit_text
-from garrison.ground.tasks import Backoff, Stop, pause, start
+from garrison.ground.tasks import Backoff, Stop, first_of, pause, start
 
 log = ClusterAdapter("Engine", "Main")
 
@@ -268,7 +268,7 @@ class Engine:
         ended = start(self._process.wait(), name="engine.wait")
         try:
             while not (stop.is_set() or ended.done() or self._is_to_renew()):
-                await self._look(ended, stop)
+                await first_of(ended, pause(self._clock, _LOOK_INTERVAL_S, stop))
                 self._handle_lines(tail.read())
         finally:
             ended.cancel()
@@ -290,15 +290,6 @@ class Engine:
 
     def _is_to_renew(self) -> bool:
         return self._renew_at is not None and self._clock.monotonic() >= self._renew_at
-
-    async def _look(self, ended: asyncio.Task[int], stop: Stop) -> None:
-        """Waits for `_LOOK_INTERVAL_S`, or until the engine ends or `stop`."""
-        looking = start(pause(self._clock, _LOOK_INTERVAL_S, stop), name="engine.look")
-        try:
-            await asyncio.wait({looking, ended}, return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            looking.cancel()
-            await asyncio.gather(looking, return_exceptions=True)
 
     async def _spawn(self) -> asyncio.subprocess.Process:
         words = self.settings.log_path.open("ab")
@@ -351,16 +342,13 @@ class Engine:
             self._process = None
             return
         process.terminate()
-        waiting = start(process.wait(), name="engine.end")
-        timing = start(self._clock.sleep(GRACE_S), name="engine.grace")
         try:
-            await asyncio.wait({waiting, timing}, return_when=asyncio.FIRST_COMPLETED)
+            await first_of(process.wait(), self._clock.sleep(GRACE_S))
         finally:
-            timing.cancel()
             if process.returncode is None:
                 log.error("The cluster engine did not end within %d s and is killed", GRACE_S)
                 process.kill()
-            await asyncio.gather(waiting, timing, return_exceptions=True)
+            await process.wait()
             self._process = None
 
 

@@ -29,7 +29,7 @@ from garrison.ground.errors import (
 )
 from garrison.ground.limits.rate import RateLimit
 from garrison.ground.log import printable
-from garrison.ground.tasks import Stop, TaskSet, keep_running, pause, start
+from garrison.ground.tasks import Stop, TaskSet, first_of, follow, keep_running
 
 log = logging.getLogger(__name__)
 
@@ -138,18 +138,16 @@ class Gateway:
         return {"entry": None if entry is None else messages.change_row(entry)}
 
     async def _follow(self, name: str, watched: _Watched, stop: Stop) -> None:
-        while not stop.is_set():
-            try:
-                async for change in (await self._bucket(name)).watch(stop):
-                    if isinstance(change, CaughtUp):
-                        watched.is_caught_up.set()
-                    else:
-                        watched.table.take(change)
-                    watched.changed.set()
-                    watched.changed = asyncio.Event()
-            except FabricError as error:
-                log.debug("the gateway cannot follow %s: %s", name, error)
-            await pause(self._clock, 1.0, stop)
+        await follow(self._clock, partial(self._watch_table, name, watched), stop, name=name)
+
+    async def _watch_table(self, name: str, watched: _Watched, stop: Stop) -> None:
+        async for change in (await self._bucket(name)).watch(stop):
+            if isinstance(change, CaughtUp):
+                watched.is_caught_up.set()
+            else:
+                watched.table.take(change)
+            watched.changed.set()
+            watched.changed = asyncio.Event()
 
     async def _watch(self, node: str, given: Mapping[str, Any]) -> _Watched:
         name = await self._readable(node, given)
@@ -165,16 +163,7 @@ class Gateway:
         return watched
 
     async def _wait(self, event: asyncio.Event) -> None:
-        waits = [
-            start(event.wait(), name="gate.wait"),
-            start(self._clock.sleep(messages.HELD_S), name="gate.time"),
-        ]
-        try:
-            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            for wait in waits:
-                wait.cancel()
-            await asyncio.gather(*waits, return_exceptions=True)
+        await first_of(event.wait(), self._clock.sleep(messages.HELD_S))
 
     async def _page(self, node: str, given: Mapping[str, Any]) -> Mapping[str, Any]:
         watched = await self._watch(node, given)

@@ -14,7 +14,7 @@ from garrison.fabric.link import Bucket, BucketEntry, CaughtUp, ClusterLink
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, PeerError, Refused, StoreError
 from garrison.ground.log import printable
-from garrison.ground.tasks import Stop, pause
+from garrison.ground.tasks import Stop, follow
 
 log = logging.getLogger(__name__)
 
@@ -59,12 +59,13 @@ class RestrictedNodeStore:
 
     async def run(self, stop: Stop) -> None:
         """Follows the identities until `stop`."""
-        while not stop.is_set():
-            try:
-                await self._follow(await self._bucket(), stop)
-            except (FabricError, Refused) as error:  # a gateway of an earlier version refuses this
-                log.debug("identities not readable: %s", error)
-            await pause(self._clock, 1.0, stop)
+        await follow(self._clock, self._watch_table, stop, name="identities")
+
+    async def _watch_table(self, stop: Stop) -> None:
+        try:
+            await self._follow(await self._bucket(), stop)
+        except Refused as error:  # a gateway of an earlier version refuses this
+            raise FabricError(str(error)) from error
 
     async def _bucket(self) -> Bucket:
         return await self._link.bucket(BUCKET)

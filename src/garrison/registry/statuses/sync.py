@@ -19,7 +19,7 @@ from garrison.fabric.link import Bucket, BucketEntry, CaughtUp, ClusterLink
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, KeyTaken, PeerError, Refused, WrongRevision
 from garrison.ground.log import printable
-from garrison.ground.tasks import Stop, TaskSet, keep_running, pause
+from garrison.ground.tasks import Stop, TaskSet, follow, keep_running, pause
 from garrison.registry.statuses import model as statuses
 from garrison.registry.statuses.last_heard import Moment
 from garrison.registry.statuses.model import AgentStatus, HeardAgents
@@ -163,20 +163,19 @@ class StatusSync:
     # -- following the other nodes ------------------------------------------------------------------------------
 
     async def _follow(self, stop: Stop) -> None:
-        while not stop.is_set():
-            try:
-                bucket = await self._link.bucket("status")
-                async for change in bucket.watch(stop):
-                    if isinstance(change, CaughtUp):
-                        self._sweep_former_process()
-                    elif isinstance(change, BucketEntry):
-                        self._take(change)
-                    elif change.key not in self._table.unwritten:
-                        self._table.forget(change.key)
-                    else:
-                        self._table.revisions.pop(change.key, None)
-            except FabricError:
-                await pause(self._clock, 1.0, stop)
+        await follow(self._clock, self._watch_table, stop, name="statuses")
+
+    async def _watch_table(self, stop: Stop) -> None:
+        bucket = await self._link.bucket("status")
+        async for change in bucket.watch(stop):
+            if isinstance(change, CaughtUp):
+                self._sweep_former_process()
+            elif isinstance(change, BucketEntry):
+                self._take(change)
+            elif change.key not in self._table.unwritten:
+                self._table.forget(change.key)
+            else:
+                self._table.revisions.pop(change.key, None)
 
     def _take(self, entry: BucketEntry) -> None:
         table = self._table

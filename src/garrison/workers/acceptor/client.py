@@ -121,7 +121,7 @@ class AcceptorPool:
             name="bundles",
         )
         try:
-            await run_together([acceptor.child for acceptor in self._acceptors], stop, "acceptors")
+            await run_together([acceptor.child for acceptor in self._acceptors], stop)
         finally:
             checking.cancel()
             self.listening.clear()

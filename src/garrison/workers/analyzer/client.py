@@ -96,7 +96,7 @@ class AnalyzerClient:
 
         ending = self._task_set.start(end(), name="end")
         try:
-            await run_together([self._child], inner, "analyzer")
+            await run_together([self._child], inner)
         finally:
             ending.cancel()
             await self._task_set.end()
