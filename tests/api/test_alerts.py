@@ -14,17 +14,9 @@ from msgspec import structs
 from garrison.cluster.status.known_nodes import KnownNode
 from garrison.fabric.link import NodeAway
 from garrison.ground.errors import Refused
+from garrison.ground.query import AndCondition, Clause
 from garrison.search.live import AlertBatch
-from garrison.search.messages import (
-    AgentCount,
-    AndCondition,
-    Clause,
-    CountedAlerts,
-    FindAlerts,
-    FoundAlerts,
-    Hit,
-    RuleCount,
-)
+from garrison.search.messages import AgentCount, CountedAlerts, FindAlerts, FoundAlerts, Hit, RuleCount
 from tests.api.lab import furnish
 from tests.search.written import NOON, alert, lines_of
 from tests.support.api.node import ApiNode, api_node

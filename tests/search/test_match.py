@@ -11,18 +11,11 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from garrison.ground.query import AndCondition, Clause, Condition, OrCondition
 from garrison.search.lines import alert_of
 from garrison.search.live import LiveAlert
 from garrison.search.match import matcher
-from garrison.search.messages import (
-    AlertFilter,
-    AndCondition,
-    Clause,
-    Condition,
-    CountAlerts,
-    FindAlerts,
-    OrCondition,
-)
+from garrison.search.messages import AlertFilter, CountAlerts, FindAlerts
 from garrison.search.statement import LOCKS, SOURCE, count_statement, search_statement
 from tests.search.written import FOUR, lines_of, wanted
 

@@ -10,11 +10,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from garrison.ground.errors import PeerError
+from garrison.ground.query import AndCondition, Clause, Condition
 from garrison.search.messages import (
     MAX_DEPTH,
-    AndCondition,
-    Clause,
-    Condition,
     CountedAlerts,
     FindAlerts,
     FoundAlerts,

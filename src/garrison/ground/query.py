@@ -9,7 +9,9 @@ Source: spec/api.md 1.7.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from typing import Annotated
+
+from msgspec import Meta, Struct
 
 from garrison.ground.errors import GarrisonError
 
@@ -27,36 +29,34 @@ class QueryError(GarrisonError):
     """The text is no valid query."""
 
 
-@dataclass(frozen=True, slots=True)
-class QueryClause:
-    """One condition: `field op value`."""
+class Clause(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, tag="clause"):
+    """`field op value`. `op` is =, !=, <, > or ~ (contains)."""
 
-    field: str
-    op: str
-    value: str
-
-
-@dataclass(frozen=True, slots=True)
-class AllClauses:
-    """A node that holds when all of its parts hold."""
-
-    parts: tuple[QueryNode, ...]
+    field: Annotated[str, Meta(pattern=r"^[A-Za-z0-9_]+(?:[.\-][A-Za-z0-9_]+)*\Z", max_length=256)]
+    op: Annotated[str, Meta(pattern=r"^(?:=|!=|<|>|~)\Z")]
+    value: Annotated[str, Meta(max_length=MAX_CHARS)]
 
 
-@dataclass(frozen=True, slots=True)
-class AnyClause:
-    """A node that holds when at least one part holds."""
+class AndCondition(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, tag="every"):
+    """All `parts` are true."""
 
-    parts: tuple[QueryNode, ...]
+    parts: Annotated[tuple[Condition, ...], Meta(min_length=1, max_length=MAX_CLAUSES)]
 
 
-QueryNode = QueryClause | AllClauses | AnyClause
+class OrCondition(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, tag="some"):
+    """At least one of `parts` is true."""
+
+    parts: Annotated[tuple[Condition, ...], Meta(min_length=1, max_length=MAX_CLAUSES)]
+
+
+Condition = Clause | AndCondition | OrCondition
+
 
 _FIELD = re.compile(r"[A-Za-z0-9_]+(?:[.\-][A-Za-z0-9_]+)*")
 _OP = re.compile(r"!=|[=<>~]")
 
 
-def parse_query(text: str, *, may_nest: bool = True) -> QueryNode:
+def parse_query(text: str, *, may_nest: bool = True) -> Condition:
     """Return the tree of a query. Raises `QueryError`."""
     if len(text) > MAX_CHARS:
         raise QueryError(f"the query is longer than {MAX_CHARS} characters")
@@ -70,23 +70,23 @@ class _QueryParser:
         self._position = 0
         self._clauses = 0
 
-    def whole(self) -> QueryNode:
+    def whole(self) -> Condition:
         node = self._any(0)
         if self._position != len(self._text):
             raise self._error("a separator")
         return node
 
-    def _any(self, depth: int) -> QueryNode:
+    def _any(self, depth: int) -> Condition:
         groups = [self._all(depth)]
         while self._takes(","):
             groups.append(self._all(depth))
-        return groups[0] if len(groups) == 1 else AnyClause(tuple(groups))
+        return groups[0] if len(groups) == 1 else OrCondition(parts=tuple(groups))
 
-    def _all(self, depth: int) -> QueryNode:
+    def _all(self, depth: int) -> Condition:
         parts = [self._clause(depth)]
         while self._takes(";"):
             parts.append(self._clause(depth))
-        return parts[0] if len(parts) == 1 else AllClauses(tuple(parts))
+        return parts[0] if len(parts) == 1 else AndCondition(parts=tuple(parts))
 
     def _takes(self, sign: str) -> bool:
         if self._text.startswith(sign, self._position):
@@ -94,7 +94,7 @@ class _QueryParser:
             return True
         return False
 
-    def _clause(self, depth: int) -> QueryNode:
+    def _clause(self, depth: int) -> Condition:
         self._clauses += 1
         if self._clauses > MAX_CLAUSES:
             raise QueryError(f"the query has more than {MAX_CLAUSES} clauses")
@@ -102,7 +102,7 @@ class _QueryParser:
             return self._nested(depth)
         return self._plain()
 
-    def _nested(self, depth: int) -> QueryNode:
+    def _nested(self, depth: int) -> Condition:
         if not self._may_nest:
             raise QueryError("this list does not support parentheses in queries")
         if depth >= MAX_DEPTH:
@@ -113,7 +113,7 @@ class _QueryParser:
             raise self._error("')'")
         return node
 
-    def _plain(self) -> QueryClause:
+    def _plain(self) -> Clause:
         begin = self._position
         field = _FIELD.match(self._text, begin)
         op = _OP.search(self._text, begin)
@@ -122,7 +122,7 @@ class _QueryParser:
         if field is None or field.end() != op.start():
             raise self._error("a field and one of = != < > ~")
         self._position = op.end()
-        return QueryClause(field.group(), op.group(), self._value())
+        return Clause(field=field.group(), op=op.group(), value=self._value())
 
     def _value(self) -> str:
         """The value up to the next separator. Separators inside balanced [ ] belong to the value."""

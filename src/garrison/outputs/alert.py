@@ -14,7 +14,7 @@ from garrison.analysis.patterns.osmatch import compile_match
 from garrison.config.outputs.model import OutputFilter
 from garrison.ground.query import parse_query
 from garrison.search.lines import alert_of
-from garrison.search.match import agent_of, condition_from, level_of, matcher
+from garrison.search.match import agent_of, level_of, matcher
 from garrison.search.messages import AlertFilter
 from garrison.search.values import texts_of
 
@@ -115,7 +115,7 @@ def filter_tests(wanted: OutputFilter) -> list[AlertTest]:
     if wanted.location:
         tests.append(_any_of(wanted.location, lambda alert: [alert.text("location"), alert.origin]))
     if wanted.query:
-        matches = matcher(AlertFilter(since=0, until=0, where=condition_from(parse_query(wanted.query))))
+        matches = matcher(AlertFilter(since=0, until=0, where=parse_query(wanted.query)))
         tests.append(lambda alert: matches(alert.fields, ""))
     return tests
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from garrison.ground.query import AllClauses, QueryClause, QueryNode
-from garrison.search.messages import AlertFilter, AndCondition, Clause, Condition, OrCondition
+from garrison.ground.query import AndCondition, Clause, Condition
+from garrison.search.messages import AlertFilter
 from garrison.search.statement import escaped_text
 from garrison.search.values import number_of, texts_of
 
@@ -40,14 +40,6 @@ def matcher(wanted: AlertFilter) -> Test:
     if wanted.where is not None:
         tests.append(_condition(wanted.where))
     return lambda alert, line: all(test(alert, line) for test in tests)
-
-
-def condition_from(node: QueryNode) -> Condition:
-    """Return a parsed query as the condition of a filter."""
-    if isinstance(node, QueryClause):
-        return Clause(field=node.field, op=node.op, value=node.value)
-    parts = tuple(map(condition_from, node.parts))
-    return AndCondition(parts=parts) if isinstance(node, AllClauses) else OrCondition(parts=parts)
 
 
 def level_of(alert: dict[str, Any]) -> int:

@@ -12,6 +12,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from garrison.ground.errors import PeerError
+from garrison.ground.query import Clause, Condition
 
 MAX_HITS = 10_000
 """Alerts that a list can show by pages. Half ends lists earlier; twice takes more memory for each search."""
@@ -37,29 +38,6 @@ Count = Annotated[int, Meta(ge=0)]
 
 class SearchMessage(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Base of all messages here: frozen, without unknown fields."""
-
-
-class Clause(SearchMessage, frozen=True, kw_only=True, tag="clause"):
-    """`field op value`, as in API queries. `op` is =, !=, <, > or ~ (contains)."""
-
-    field: Annotated[str, Meta(pattern=r"^[A-Za-z0-9_]+(?:[.\-][A-Za-z0-9_]+)*\Z", max_length=256)]
-    op: Annotated[str, Meta(pattern=r"^(?:=|!=|<|>|~)\Z")]
-    value: Text
-
-
-class AndCondition(SearchMessage, frozen=True, kw_only=True, tag="every"):
-    """All `parts` are true."""
-
-    parts: Annotated[tuple[Condition, ...], Meta(min_length=1, max_length=128)]
-
-
-class OrCondition(SearchMessage, frozen=True, kw_only=True, tag="some"):
-    """At least one of `parts` is true."""
-
-    parts: Annotated[tuple[Condition, ...], Meta(min_length=1, max_length=128)]
-
-
-Condition = Clause | AndCondition | OrCondition
 
 
 class AlertFilter(SearchMessage, frozen=True, kw_only=True):

@@ -11,16 +11,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
+from garrison.ground.query import AndCondition, Clause, Condition, OrCondition
 from garrison.search.lines import MAX_LINE_BYTES, to_engine_text
-from garrison.search.messages import (
-    AlertFilter,
-    AndCondition,
-    Clause,
-    Condition,
-    CountAlerts,
-    FindAlerts,
-    OrCondition,
-)
+from garrison.search.messages import AlertFilter, CountAlerts, FindAlerts
 from garrison.search.values import number_of
 
 SOURCE = "/dev/stdin"

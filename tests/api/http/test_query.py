@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from garrison.api.http import query, query_match
 from garrison.api.http.errors import ApiError
 from garrison.api.http.query import FieldKind
-from garrison.ground.query import AllClauses, AnyClause, QueryClause, QueryNode
+from garrison.ground.query import AndCondition, Clause, Condition, OrCondition
 
 AT = datetime(2026, 3, 10, 12, tzinfo=UTC)
 FIELDS = {
@@ -133,45 +133,48 @@ def test_errors(text: str, is_database: bool, code: int) -> None:
 
 names = st.sampled_from(sorted(FIELDS))
 values = st.text("abcXYZ 0123456789.-_'\"%$", min_size=1, max_size=8)
-leaves = st.builds(QueryClause, names, st.sampled_from(["=", "!=", "~"]), values)
+leaves = st.builds(Clause, field=names, op=st.sampled_from(["=", "!=", "~"]), value=values)
 
 
-def _groups(inner: st.SearchStrategy[QueryNode]) -> st.SearchStrategy[QueryNode]:
+def _groups(inner: st.SearchStrategy[Condition]) -> st.SearchStrategy[Condition]:
     parts = st.lists(inner, min_size=2, max_size=3).map(tuple)
-    return st.one_of(st.builds(AllClauses, parts), st.builds(AnyClause, parts))
+    return st.one_of(st.builds(AndCondition, parts=parts), st.builds(OrCondition, parts=parts))
 
 
-trees: st.SearchStrategy[QueryNode] = st.recursive(leaves, _groups, max_leaves=8)
+trees: st.SearchStrategy[Condition] = st.recursive(leaves, _groups, max_leaves=8)
 
 
-def written(node: QueryNode) -> str:
-    if isinstance(node, QueryClause):
+def written(node: Condition) -> str:
+    if isinstance(node, Clause):
         return f"{node.field}{node.op}{node.value}"
-    sep = ";" if isinstance(node, AllClauses) else ","
+    sep = ";" if isinstance(node, AndCondition) else ","
     return sep.join(
-        written(part) if isinstance(part, QueryClause) else f"({written(part)})" for part in node.parts
+        written(part) if isinstance(part, Clause) else f"({written(part)})" for part in node.parts
     )
 
 
 @given(trees)
-def test_written_queries_are_read_back(node: QueryNode) -> None:
+def test_written_queries_are_read_back(node: Condition) -> None:
     assert query.parse(written(node), is_database=True) == node
 
 
 rows = st.fixed_dictionaries({"name": st.one_of(st.none(), values), "os.name": values})
 texts = st.recursive(
     st.builds(
-        QueryClause, st.sampled_from(["name", "os.name"]), st.sampled_from(["=", "!=", "~", "<", ">"]), values
+        Clause,
+        field=st.sampled_from(["name", "os.name"]),
+        op=st.sampled_from(["=", "!=", "~", "<", ">"]),
+        value=values,
     ),
     _groups,
     max_leaves=6,
 )
 
 
-def plainly(node: QueryNode, row: dict[str, Any]) -> bool:
+def plainly(node: Condition, row: dict[str, Any]) -> bool:
     """A minimal evaluator for queries."""
-    if not isinstance(node, QueryClause):
-        return (all if isinstance(node, AllClauses) else any)(plainly(part, row) for part in node.parts)
+    if not isinstance(node, Clause):
+        return (all if isinstance(node, AndCondition) else any)(plainly(part, row) for part in node.parts)
     found, wanted = row[node.field], node.value
     if found is None:
         return (node.value == "null") if node.op == "=" else False
@@ -188,7 +191,7 @@ def plainly(node: QueryNode, row: dict[str, Any]) -> bool:
 
 
 @given(texts, rows)
-def test_the_evaluator_agrees_with_a_plain_one(node: QueryNode, row: dict[str, Any]) -> None:
+def test_the_evaluator_agrees_with_a_plain_one(node: Condition, row: dict[str, Any]) -> None:
     assert query_match.item_test(node, FIELDS, is_database=True, at=AT)(row.get) is plainly(node, row)
 
 

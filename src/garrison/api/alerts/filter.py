@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 from garrison.api.http import formats, query
 from garrison.api.http.errors import failure
 from garrison.api.http.parameters import Parameter, Values
-from garrison.search.match import condition_from
-from garrison.search.messages import AlertFilter, Condition
+from garrison.ground.query import Condition
+from garrison.search.messages import AlertFilter
 
 MOMENT = formats.form("moment", r"[0-9]{1,9}[smhdw]?|[0-9]{4}-[0-9]{2}-[0-9]{2}[0-9T:.+\-Z ]*", 40)
 TEXT = formats.form("text", r"[^\x00]+", 1024)
@@ -73,4 +73,4 @@ def moment_of(text: str, name: str, at: datetime) -> float:
 
 def condition_of(text: str) -> Condition | None:
     """The conditions of a query with parentheses; it may name any member of an alert."""
-    return condition_from(query.parse(text, is_database=True)) if text else None
+    return query.parse(text, is_database=True) if text else None

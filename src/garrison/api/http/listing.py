@@ -21,7 +21,7 @@ from garrison.api.http import query, query_match
 from garrison.api.http.errors import failure
 from garrison.api.http.formats import version_of
 from garrison.api.http.query import FieldKind, Fields
-from garrison.ground.query import AllClauses, QueryClause, QueryNode
+from garrison.ground.query import AndCondition, Clause, Condition
 
 T = TypeVar("T")
 V = TypeVar("V")
@@ -173,18 +173,18 @@ def matching(items: Sequence[T], options: ListOptions, shape: ListShape[T], at: 
     """The items that match `q` and `search`."""
     if options.q:
         node = query.parse(options.q, is_database=shape.is_database)
-        for part in node.parts if isinstance(node, AllClauses) else (node,):
+        for part in node.parts if isinstance(node, AndCondition) else (node,):
             items = _passing(items, part, shape, at)
     if options.search:
         items = searched(items, options.search, shape)
     return items
 
 
-def _passing(items: Sequence[T], node: QueryNode, shape: ListShape[T], at: datetime) -> Sequence[T]:
+def _passing(items: Sequence[T], node: Condition, shape: ListShape[T], at: datetime) -> Sequence[T]:
     """The items that match the node of the query."""
     if (found := _rows_by_number(items, node, shape)) is not None:
         return found
-    if isinstance(node, QueryClause):
+    if isinstance(node, Clause):
         test = query_match.value_test(node, shape.fields, is_database=shape.is_database, at=at)
         return where(items, node.field, test, shape)
     test = query_match.item_test(node, shape.fields, is_database=shape.is_database, at=at, getter=shape.get)
@@ -203,9 +203,9 @@ def picked(items: Sequence[T], chosen: Iterable[object]) -> Sequence[T]:
     return items.pick(chosen) if isinstance(items, ItemTable) else list(compress(items, chosen))
 
 
-def _rows_by_number(items: Sequence[T], node: QueryNode, shape: ListShape[T]) -> Sequence[T] | None:
+def _rows_by_number(items: Sequence[T], node: Condition, shape: ListShape[T]) -> Sequence[T] | None:
     """Fast path for comparisons with the number by which the items are ordered; None for any other node."""
-    if not shape.is_database or not isinstance(node, QueryClause) or node.field != shape.ident:
+    if not shape.is_database or not isinstance(node, Clause) or node.field != shape.ident:
         return None
     wanted = query_match.number_of(node.value)
     if wanted is None or node.op == "~":

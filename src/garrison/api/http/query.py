@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from enum import Enum
 
 from garrison.api.http.errors import failure
-from garrison.ground.query import QueryClause, QueryError, QueryNode, parse_query
+from garrison.ground.query import Clause, Condition, QueryError, parse_query
 
 
 class FieldKind(Enum):
@@ -27,7 +27,7 @@ class FieldKind(Enum):
 Fields = Mapping[str, FieldKind]
 
 
-def parse(text: str, *, is_database: bool) -> QueryNode:
+def parse(text: str, *, is_database: bool) -> Condition:
     """Parse a query; error 1407."""
     try:
         return parse_query(text, may_nest=is_database)
@@ -35,8 +35,8 @@ def parse(text: str, *, is_database: bool) -> QueryNode:
         raise failure(1407, str(error)) from error
 
 
-def clauses(node: QueryNode) -> list[QueryClause]:
+def clauses(node: Condition) -> list[Clause]:
     """All clauses of the tree, from left to right."""
-    if isinstance(node, QueryClause):
+    if isinstance(node, Clause):
         return [node]
     return [clause for part in node.parts for clause in clauses(part)]

@@ -11,7 +11,7 @@ from typing import Any
 from garrison.api.http.errors import failure
 from garrison.api.http.formats import moment, version_of
 from garrison.api.http.query import FieldKind, Fields
-from garrison.ground.query import AllClauses, QueryClause, QueryNode
+from garrison.ground.query import AndCondition, Clause, Condition
 
 Test = Callable[[Any], bool]
 
@@ -29,7 +29,7 @@ def field_reader(field: str) -> Get:
 
 
 def item_test(
-    node: QueryNode,
+    node: Condition,
     fields: Fields,
     *,
     is_database: bool,
@@ -41,28 +41,28 @@ def item_test(
     `at` is the present time. `getter` returns, once for all items, the function that reads a field. Errors 1408,
     1409, 1412.
     """
-    if isinstance(node, QueryClause):
+    if isinstance(node, Clause):
         test, get = value_test(node, fields, is_database=is_database, at=at), getter(node.field)
         return lambda item: test(get(item))
     tests = [item_test(part, fields, is_database=is_database, at=at, getter=getter) for part in node.parts]
-    if isinstance(node, AllClauses):
+    if isinstance(node, AndCondition):
         return lambda item: all(test(item) for test in tests)
     return lambda item: any(test(item) for test in tests)
 
 
-def value_test(clause: QueryClause, fields: Fields, *, is_database: bool, at: datetime) -> Test:
+def value_test(clause: Clause, fields: Fields, *, is_database: bool, at: datetime) -> Test:
     """A test for the value of the clause's field, which is None when an item has none. Errors as above."""
     return (_database if is_database else _array)(clause, _kind(clause, fields), at)
 
 
-def _kind(clause: QueryClause, fields: Fields) -> FieldKind:
+def _kind(clause: Clause, fields: Fields) -> FieldKind:
     if clause.field not in fields:
         known = ", ".join(sorted(fields))
         raise failure(1408, f"the list has no field '{clause.field[:60]}'; it has {known}")
     return fields[clause.field]
 
 
-def _database(clause: QueryClause, kind: FieldKind, at: datetime) -> Test:
+def _database(clause: Clause, kind: FieldKind, at: datetime) -> Test:
     op, value = clause.op, clause.value
     if value == "null" and op in ("=", "!="):
         return lambda found: (found in (None, [], ())) is (op == "=")
@@ -80,7 +80,7 @@ def _database(clause: QueryClause, kind: FieldKind, at: datetime) -> Test:
     return _compare(op, value.lower(), _lower)
 
 
-def _many(clause: QueryClause) -> Test:
+def _many(clause: Clause) -> Test:
     op, wanted = clause.op, clause.value.lower()
     if op in "<>":
         raise failure(1409, f"'{op}' cannot be used with {clause.field}, which has several values")
@@ -119,14 +119,14 @@ def _lower(found: Any) -> str:
     return str(found).lower()
 
 
-def _number(clause: QueryClause) -> Test:
+def _number(clause: Clause) -> Test:
     wanted = number_of(clause.value)
     if wanted is None:
         return _compare(clause.op, clause.value.lower(), _lower)
     return _compare(clause.op, wanted, lambda found: number_of(str(found)))
 
 
-def _version(clause: QueryClause) -> Test:
+def _version(clause: Clause) -> Test:
     wanted = version_of(clause.value)
     if wanted is None:
         return _compare(clause.op, clause.value.lower(), _lower)
@@ -140,7 +140,7 @@ def number_of(text: str) -> float | None:
     return float(text) if re.fullmatch(r"-?\d{1,18}(?:\.\d{1,18})?", text, re.ASCII) else None
 
 
-def _date(clause: QueryClause, at: datetime) -> Test:
+def _date(clause: Clause, at: datetime) -> Test:
     """Compare dates. `<1d` means "less than a day ago", so a later time than a day ago."""
     op = clause.op
     duration = _DURATION.fullmatch(clause.value)
@@ -172,7 +172,7 @@ def instant(text: str) -> datetime:
     return found.replace(tzinfo=UTC) if found.tzinfo is None else found.astimezone(UTC)
 
 
-def _array(clause: QueryClause, kind: FieldKind, at: datetime) -> Test:
+def _array(clause: Clause, kind: FieldKind, at: datetime) -> Test:
     op, wanted = clause.op, clause.value
 
     def test(found: Any) -> bool:
