@@ -75,8 +75,8 @@ def counted(nodes: Cluster) -> tuple[int, int]:
     """Return the alerts of all levels and those with a known latency, from `/metrics`."""
     url = f"https://{nodes['m1'].address}:{nodes.api_port}/metrics"
     text = httpx.get(url, verify=False, timeout=60).text
-    levels = re.findall(r'^garrison_alerts_total{level="\d+"} (\d+)$', text, re.MULTILINE)
-    written = re.findall(r"^garrison_alert_latency_seconds_count (\d+)$", text, re.MULTILINE)
+    levels = re.findall(r'^garrison_alerts_total{level="\d+"} (\d+)\.0$', text, re.MULTILINE)
+    written = re.findall(r"^garrison_alert_latency_seconds_count (\d+)\.0$", text, re.MULTILINE)
     return sum(map(int, levels)), int(written[0])
 
 

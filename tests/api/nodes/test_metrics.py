@@ -62,7 +62,7 @@ def _is_right(text: str) -> None:
         "garrison_alert_latency_seconds_count 4",
         'garrison_api_answers_total{status="200"} 1',
     ):
-        assert line in text.splitlines(), line
+        assert f"{line}.0" in text.splitlines(), line
     for line in text.splitlines():
         assert re.fullmatch(r'# (HELP|TYPE) .+|[a-z_]+(\{[a-z]+="(\\.|[^"\\\n])*"\})? -?[0-9.e+-]+', line), (
             line
@@ -74,9 +74,9 @@ def test_a_histogram_adds_up() -> None:
     found = histogram("x", "y", (0.1, 2.0), [1, 0, 2], 7.5)
     assert isinstance(found, Metric) and encode_metrics([found]).decode().splitlines()[1:] == [
         "# TYPE x histogram",
-        'x_bucket{le="0.1"} 1',
-        'x_bucket{le="2"} 1',
-        'x_bucket{le="+Inf"} 3',
+        'x_bucket{le="0.1"} 1.0',
+        'x_bucket{le="2"} 1.0',
+        'x_bucket{le="+Inf"} 3.0',
+        "x_count 3.0",
         "x_sum 7.5",
-        "x_count 3",
     ]

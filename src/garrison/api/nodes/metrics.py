@@ -2,7 +2,7 @@
 
     # HELP garrison_events_total Events by stage.
     # TYPE garrison_events_total counter
-    garrison_events_total{stage="received"} 340
+    garrison_events_total{stage="received"} 340.0
 
 Label values come from our code or from the operator, and are escaped all the same. Source: spec/api.md 2.12.
 """
@@ -10,9 +10,13 @@ Label values come from our code or from the operator, and are escaped all the sa
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from itertools import accumulate
+from types import SimpleNamespace
 from typing import Any
+
+from prometheus_client import Metric as Metric
+from prometheus_client import generate_latest
+from prometheus_client.core import HistogramMetricFamily
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
@@ -20,64 +24,31 @@ ANSWER_BOUNDS_S = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0
 """Upper bounds of the buckets in the histogram of answer times."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Metric:
-    """One family of metrics; `samples` are (suffix of the name, labels, value)."""
-
-    name: str
-    about: str
-    kind: str = "gauge"
-    samples: tuple[tuple[str, Mapping[str, str], float], ...]
-
-
 def one(name: str, about: str, value: float, kind: str = "gauge") -> Metric:
-    """A metric without labels."""
-    return Metric(name=name, about=about, kind=kind, samples=(("", {}, value),))
+    """A metric without labels. The name of a counter must end in `_total`."""
+    metric = Metric(name.removesuffix("_total"), about, kind)
+    metric.add_sample(name, {}, value)
+    return metric
 
 
 def by(label: str, name: str, about: str, values: Mapping[Any, float], kind: str = "gauge") -> Metric:
     """A metric with one value for each value of a label."""
-    samples = tuple(("", {label: str(key)}, float(value)) for key, value in values.items())
-    return Metric(name=name, about=about, kind=kind, samples=samples)
+    metric = Metric(name.removesuffix("_total"), about, kind)
+    for key, value in values.items():
+        metric.add_sample(name, {label: str(key)}, value)
+    return metric
 
 
 def histogram(name: str, about: str, bounds: Sequence[float], counts: Sequence[int], total: float) -> Metric:
     """A histogram of times. `counts` has one more place than `bounds` for longer times; `total` is the sum of all
     times."""
-    ends = [*map(_number, bounds), "+Inf"]
-    summed = list(accumulate(counts))
-    samples = [("_bucket", {"le": end}, float(count)) for end, count in zip(ends, summed, strict=True)]
-    return Metric(
-        name=name,
-        about=about,
-        kind="histogram",
-        samples=(*samples, ("_sum", {}, total), ("_count", {}, float(summed[-1]))),
-    )
+    ends = [*(f"{bound:g}" for bound in bounds), "+Inf"]
+    return HistogramMetricFamily(name, about, list(zip(ends, accumulate(counts), strict=True)), total)
 
 
 def encode_metrics(metrics: Iterable[Metric]) -> bytes:
     """The Prometheus text of all metrics."""
-    lines = []
-    for metric in metrics:
-        lines += [f"# HELP {metric.name} {metric.about}", f"# TYPE {metric.name} {metric.kind}"]
-        lines += [
-            f"{metric.name}{end}{_labels(labels)} {_number(value)}" for end, labels, value in metric.samples
-        ]
-    return ("\n".join(lines) + "\n").encode()
-
-
-def _labels(labels: Mapping[str, str]) -> str:
-    if not labels:
-        return ""
-    return "{" + ",".join(f'{name}="{_escaped(value)}"' for name, value in labels.items()) + "}"
-
-
-def _escaped(value: str) -> str:
-    return value.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
-
-
-def _number(value: float) -> str:
-    return str(int(value)) if float(value).is_integer() else repr(float(value))
+    return generate_latest(SimpleNamespace(collect=lambda: metrics))
 
 
 def node_metrics(report: Mapping[str, Any]) -> list[Metric]:
@@ -88,7 +59,7 @@ def node_metrics(report: Mapping[str, Any]) -> list[Metric]:
 def _of_node(report: Mapping[str, Any]) -> list[Metric]:
     parts = {each["name"]: each["running"] for each in report["parts"]}
     return [
-        one("garrison_up_seconds", "Seconds since the node started.", report["uptime_s"], "counter"),
+        one("garrison_up_seconds", "Seconds since the node started.", report["uptime_s"]),
         one("garrison_ready", "Whether agents and tools are served.", report["ready"]),
         one("garrison_connections", "Agents that are connected to this node.", report["connections"]),
         one("garrison_waiting_agents", "Agents in the admission queue.", report["waiting"]),
