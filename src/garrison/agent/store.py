@@ -62,10 +62,6 @@ class AgentStore:
         """MD5 of agent.conf and of merged.mg; None for a missing file."""
         return _md5(self.shared / "agent.conf"), _md5(self.shared / BUNDLE)
 
-    def shared_file(self, name: str) -> str | None:
-        """The text of etc/shared/`name`."""
-        return read_text(self.shared / name)
-
     def store_shared(self, name: str, content: bytes) -> None:
         """Write `content` to etc/shared/`name`, a checked name without a folder."""
         self._clear_path(name)

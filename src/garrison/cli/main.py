@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import importlib.metadata
 import sys
 from collections.abc import Sequence
 from functools import partial
@@ -121,11 +120,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def run() -> None:
     """Run `garrison` as the installed program."""
     sys.exit(main())
-
-
-def installed_version() -> str:
-    """Return the version in the package's metadata."""
-    return importlib.metadata.version("garrison")
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from nats.aio.client import Client
@@ -87,7 +87,6 @@ class EngineConnection:
         self._own_ready_by = 0.0
         self._session: EngineSession | None = None
         self._no_write_since: float | None = None
-        self._listeners: list[Callable[[bool], None]] = []
         self._log_limit = RateLimit(burst=2, per_s=1 / 30)
         self._calls = CallServer(node_name, clock, self._log_limit)
         self._buckets: dict[str, EngineBucket] = {}
@@ -159,8 +158,6 @@ class EngineConnection:
         self._no_write_since = None
         self.connected.set()
         log.info("Connected to the cluster engine at %s", session.member)
-        for listener in self._listeners:
-            listener(True)
 
     def _leave(self, session: EngineSession, stop: Stop) -> None:
         if self._session is not session:
@@ -170,12 +167,6 @@ class EngineConnection:
         if not stop.is_set():
             text = "The cluster engine (%s) is away; this node continues with its local data"
             log.warning(text, session.member)
-        for listener in self._listeners:
-            listener(False)
-
-    def on_connection(self, listener: Callable[[bool], None]) -> None:
-        """Calls `listener` with True after each connection and with False after its loss."""
-        self._listeners.append(listener)
 
     def is_connected(self) -> bool:
         """See `ClusterLink.is_connected`."""

@@ -29,8 +29,6 @@ class ForestBuilder:
     def __init__(self) -> None:
         self._forest = DecoderForest()
         self._roots: dict[bytes, list[DecoderNode]] = {}
-        self._own_named: set[int] = set()
-        self._children: list[DecoderNode] = []
 
     def add(self, decoder: DecoderText, report: FaultReport, missing: Collection[bytes] = ()) -> None:
         """Add `decoder` to the forest, or add a fault to `report`.

@@ -336,20 +336,6 @@ def captures_of(subject: bytes, marks: list[int]) -> tuple[bytes, ...]:
     return tuple(found)
 
 
-def interpret(
-    alternatives: tuple[OsRegexAlternative, ...], subject: bytes, *, captures: bool = False
-) -> OsRegexMatch | None:
-    """Return the match of the whole pattern, by the walk alone."""
-    low = subject.lower()
-    for alternative in alternatives:
-        asked = captures and alternative_has_groups(alternatives)
-        result = walk(alternative, low, captures=asked)
-        if result is not None:
-            last, marks = result
-            return OsRegexMatch(last, captures_of(subject, marks) if captures else ())
-    return None
-
-
 def alternative_has_groups(alternatives: tuple[OsRegexAlternative, ...]) -> bool:
     """Return True if the pattern contains a parenthesis."""
     return any(alternative.groups for alternative in alternatives)

@@ -21,7 +21,6 @@ from functools import cache
 
 from garrison.analysis.patterns.osregex import (
     ALL,
-    LITERAL,
     ONE,
     PAREN,
     PLUS,
@@ -286,11 +285,6 @@ def _begin_expression(alternative: OsRegexAlternative, solid: list[OsRegexItem])
             break
         pieces.append(_set(item.members))
     return b"".join(pieces)
-
-
-def is_literal(item: OsRegexItem) -> bool:
-    """Return True for an item that matches one byte (in both letter cases)."""
-    return item.kind == LITERAL
 
 
 def leading_literal(alternative: OsRegexAlternative) -> bytes:

@@ -15,7 +15,6 @@ from garrison.analysis.rules.conditions import Value
 from garrison.analysis.syntax import RuleElementNode, Spot
 
 NO_SPOT = Spot(0, 0)
-DEFAULT_TIMEFRAME_S = 360
 
 _BOTH = {
     "dstip": "dstip",

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -161,14 +161,3 @@ def problem(error: ApiError, *, is_pretty: bool = False) -> ApiReply:
 def file_reply(content: bytes, content_type: str) -> ApiReply:
     """Return a file's bytes unchanged. The `ETag` lets a later upload name the content that it replaces."""
     return ApiReply(200, content, content_type, (("ETag", f'"{hashlib.sha256(content).hexdigest()}"'),))
-
-
-def merged(results: Iterable[tuple[Sequence[Any], Failures]]) -> tuple[list[Any], Failures]:
-    """Join the affected items and the failures of several nodes."""
-    affected: list[Any] = []
-    failures = Failures()
-    for items, failed in results:
-        affected += items
-        for key, ids in failed._groups.items():
-            failures._groups.setdefault(key, set()).update(ids)
-    return affected, failures

@@ -68,7 +68,6 @@ NAMES = form("names", r"[\w\-.%]+", 512, re.ASCII)
 NEW_AGENT = form("names", r"[\w\-][\w\-.]+", 512, re.ASCII)
 """The description of names of new agents, because the registry takes no others. Too long names have their own error."""
 
-NAMES_OR_ALL = form("names_or_all", r"[\w\-.%]+", 512, re.ASCII)
 GROUP = form("group_names", r"(?!\.{1,2}$)(?!all$)[\w.\-]+", 255, re.ASCII)
 GROUP_OR_ALL = form("group_names_or_all", r"(?!\.{1,2}$)[\w.\-]+", 255, re.ASCII)
 NEW_GROUP = form("group_names", r"(?!\.{1,2}$)(?!all$)[\w.\-]+", 128, re.ASCII)

@@ -15,7 +15,7 @@ from garrison.api.http.errors import failure, malformed
 from garrison.api.security import context
 from garrison.api.security.model import KINDS, Security, SecurityRole, SecurityRule, User, end_tokens
 from garrison.api.security.rights import Policy, is_action, is_resource
-from garrison.api.security.rights_table import ACTIONS, RESERVED_BELOW
+from garrison.api.security.rights_table import RESERVED_BELOW
 
 T = TypeVar("T", Security, SecurityRole)
 Kind = Literal["users", "roles", "policies", "rules"]
@@ -179,11 +179,6 @@ def _with_plain_type(resource: str) -> str:
         kind, colon, name = part.rpartition(":")
         parts.append(f"{kind.lower()}{colon}{name}")
     return "&".join(parts)
-
-
-def unknown_actions(actions: Iterable[str]) -> list[str]:
-    """Actions that this version does not check. They are kept, because policies for other versions may contain them."""
-    return [action for action in actions if action not in ACTIONS]
 
 
 def add_policy(security: Security, name: str, content: dict[str, Any]) -> tuple[Security, int]:

@@ -24,7 +24,6 @@ MAX_DEPTH = 12
 MAX_NODES = 2000
 """Half of it refuses contexts with long lists of groups; twice as many double the time of a log-in."""
 
-LOGIC = {"AND", "OR", "NOT"}
 LOOKS = {"MATCH", "MATCH$", "FIND", "FIND$"}
 
 

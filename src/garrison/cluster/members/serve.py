@@ -88,10 +88,6 @@ class Membership:
         """Return the addresses that this node uses."""
         return self._current
 
-    def shared_list(self) -> MemberList | None:
-        """Return the cluster's list; None before the first change."""
-        return self._shared_list
-
     def pending_reason(self) -> str | None:
         """Return why the engine has not applied the list yet; empty when it has, None before the first check."""
         return self._pending_reason

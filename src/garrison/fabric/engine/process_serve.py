@@ -21,7 +21,7 @@ import signal
 import socket
 import sys
 import sysconfig
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from enum import Enum
 from pathlib import Path
@@ -135,7 +135,6 @@ class Engine:
         self._issued: tuple[RestrictedNode, ...] = ()
         self._log_limit = RateLimit(burst=3, per_s=1 / 60)
         self._renew_at: float | None = None
-        self._listeners: list[Callable[[EngineState], None]] = []
         self._quit = Stop()
 
     def state(self) -> EngineState:
@@ -149,10 +148,6 @@ class Engine:
     def pid(self) -> int | None:
         """The process id; None while no engine runs."""
         return self._process.pid if self._process is not None else None
-
-    def on_state(self, listener: Callable[[EngineState], None]) -> None:
-        """Calls `listener` after every change of the state."""
-        self._listeners.append(listener)
 
     def admit(self, issued: Sequence[RestrictedNode]) -> None:
         """Accepts exactly these restricted nodes from now on, and disconnects all others. `StoreError`."""
@@ -333,8 +328,6 @@ class Engine:
         bad = state in (EngineState.FAILED, EngineState.PORT_TAKEN)
         tell = log.error if bad else log.info
         tell("The cluster engine on %s: %s%s", where, state.value, f": {why}" if why else "")
-        for listener in self._listeners:
-            listener(state)
 
     async def _end_child(self) -> None:
         process = self._process

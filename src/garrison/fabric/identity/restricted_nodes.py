@@ -17,8 +17,6 @@ from garrison.ground.errors import PeerError
 MAX_ISSUED = 1000
 """Halved: large clusters cannot add workers. Doubled: the engine's configuration file is longer."""
 
-MAX_NAME = 64
-"""Longest name of such a node. The certificate's common name allows no more."""
 
 _ID = re.compile(r"[0-9a-f]{16}")
 _NODE = re.compile(r"[A-Za-z0-9_-]{1,64}")

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Mapping
 
 from msgspec.structs import replace
 
-from garrison.fabric.link import Bucket, ClusterLink
+from garrison.fabric.link import ClusterLink
 from garrison.ground.clock import Clock
 from garrison.ground.tasks import Stop, Wakeup
 from garrison.registry.statuses import model as statuses
@@ -249,8 +249,3 @@ class AgentStatusTable:
             self.silence.begin(status.id, moment)
         if before != status:
             self._set(before, status)
-
-
-async def forget_status(bucket: Bucket, identity: str) -> None:
-    """Deletes the status of a removed agent on all nodes."""
-    await bucket.delete(identity)
