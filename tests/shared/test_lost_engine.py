@@ -19,7 +19,7 @@ def files_of(node: Node) -> dict[str, bytes]:
     return {
         str(path.relative_to(node.root)): path.read_bytes()
         for path in sorted((node.root / "etc").rglob("*"))
-        if path.is_file()
+        if path.suffix != ".tmp" and path.is_file()
     }
 
 

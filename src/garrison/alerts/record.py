@@ -71,6 +71,7 @@ _MAX_GROUP_BYTES: Final = 1023
 MAX_CACHED_BYTES: Final = 128
 """Longer field names are not cached. Half splits more names each time; twice lets the cache take more memory."""
 _MAX_WHOLE = 1e15
+"""cJSON prints 15 digits, so larger numbers keep their exponent."""
 _COMPLIANCE_PREFIX = b"sca.check.compliance."
 _COMPLIANCE_MARK = re.compile(rb"\{([A-Za-z0-9_]*): ([A-Za-z0-9_., ]*)\}")
 _AGENT_PLACE = re.compile(r"^\([^)]*\) (?P<ip>[^>]*?)->")

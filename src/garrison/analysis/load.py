@@ -23,6 +23,7 @@ from garrison.ground.errors import Fault, RuleError
 MAX_FILE_BYTES = 64 * 1024 * 1024
 """Bound of one file. Halved: very large lists are refused; doubled: one wrong file may take twice the memory."""
 MAX_LEVEL = 16
+"""The rule language fixes the highest level."""
 STOCK = {"decoders": "ruleset/decoders", "rules": "ruleset/rules"}
 
 _SETTINGS: dict[str, type[Any]] = {

@@ -77,7 +77,7 @@ def is_shown(path: str) -> bool:
 def settings_of_xml(text: str, path: str) -> list[Setting]:
     """All settings of `ossec.conf` in their order. Raises `ConfigError` for invalid XML.
 
-    Of several settings with the same path the last one counts.
+    The last setting with the same path counts.
     """
     roots = decode_xml(text, path).children
     sections = [section for root in roots for section in (root.children if root.name == ROOT else [root])]

@@ -16,6 +16,7 @@ from garrison.ground.errors import FabricError, PeerError, Refused
 from garrison.ground.log import printable
 
 _MAX_TEXT = 2000
+"""Characters of a refusal. Halved, lists of faults are cut earlier; doubled, a peer can fill more of the log."""
 
 
 def subject(node: str, command: str) -> str:

@@ -28,7 +28,9 @@ from garrison.config.model import RuleTestConfig
 from garrison.ground.errors import Fault
 
 MAX_REQUEST_BYTES = 65_535
+"""The protocol of the log test fixes this size."""
 MAX_MESSAGES = 50
+"""Halved, an author sees fewer faults at once; doubled, the first fault is harder to find."""
 TOKEN_CHARACTERS = 8
 
 NOT_JSON, BAD_FIELD, UNKNOWN_COMMAND, BAD_TOKEN, TOO_LONG = 1, 2, 3, 4, 5

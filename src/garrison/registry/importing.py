@@ -21,6 +21,7 @@ MIN_KEY_CHARS = 64
 """A key has two halves of 32 hex digits. A shorter key was cut, and no agent can connect with it."""
 
 MAX_ID_DIGITS = 8
+"""The agents' protocol carries no longer id."""
 DEFAULT_GROUPS = ("default",)
 
 _KEY = re.compile(r"[!-~]+")

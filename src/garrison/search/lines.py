@@ -28,6 +28,7 @@ MAX_DEPTH = 100
 MAX_SHOWN_BYTES = 200_000
 """Longer lines are shortened. Half shortens more alerts; twice leaves room for fewer alerts in a reply."""
 _MAX_SHOWN_TEXT = 2_000
+"""Halved, an oversized alert shows less of its log; doubled, fewer alerts fit in a reply."""
 _ALWAYS_SHOWN = ("timestamp", "rule", "agent", "manager", "id", "cluster", "location")
 
 

@@ -46,6 +46,7 @@ _BLOWFISH_IV = bytes.fromhex("fedcba9876543210")
 _AES_BLOCK = 16
 _BLOWFISH_BLOCK = 8
 _MAX_ID_DIGITS = 8
+"""Stock agents have no longer id."""
 
 
 class CipherMethod(Enum):

@@ -29,6 +29,7 @@ _SUCCESS = "OSSEC K:'"
 _ERROR = "ERROR: "
 _TAIL = ". Unable to add agent"
 _MAX_SHOWN_CHARS = 2048
+"""Halved, a refusal shows less of a wrong name; doubled, a stranger gets more of their text echoed."""
 
 INVALID_PASSWORD = "Invalid password"
 HIGHER_VERSION = "Agent version must be lower or equal to manager version"

@@ -19,6 +19,7 @@ MAX_GROUP_BYTES = 255
 
 MAX_LIST_BYTES = 65535
 MAX_GROUPS = 128
+"""The limits of a stock manager, so that both accept the same lists of groups."""
 
 _PROHIBITED = "characters '\\/:*?\"<>|,' are prohibited"
 

@@ -19,6 +19,7 @@ MAX_MESSAGE_BYTES = 65_536
 """Half of it cuts long messages; twice as much is longer than one event can be."""
 
 MAX_PRIORITY_DIGITS = 8
+"""A valid priority has three digits. Halved, padded ones stay in the log; doubled, more text is taken for one."""
 
 _PRIORITY = re.compile(rb"<[0-9]{1,%d}>" % MAX_PRIORITY_DIGITS)
 _COUNTED = re.compile(rb"([1-9][0-9]{0,6}) <")

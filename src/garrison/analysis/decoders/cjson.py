@@ -22,6 +22,7 @@ MAX_DEPTH = 1_000
 MAX_NUMBER_BYTES = 63
 """Longest number in a field, fixed by the specification."""
 _MAX_INT, _MIN_INT = 2_147_483_647, -2_147_483_648
+"""The range of an `int` in C, which cJSON uses for whole numbers."""
 
 _SPACE = re.compile(rb"[\x00-\x20]*")
 _NUMBER = re.compile(rb"(?:-?[0-9]++(?:\.[0-9]*+)?|-\.[0-9]++)(?:[eE][+-]?[0-9]++)?")

@@ -19,6 +19,7 @@ from garrison.analysis.patterns.work_limit import MAX_REREAD_BYTES, SearchGivenU
 
 MAX_BYTES = 20_480
 MAX_RESUME_POINTS: Final = 4
+"""OS_Regex fixes both limits. Other values would accept other patterns and match other logs."""
 
 LITERAL: Final = 0
 PAREN: Final = 1

@@ -22,6 +22,7 @@ from garrison.ground.errors import RuleError
 MAX_ID_DIGITS = 6
 MAX_LEVEL = 16
 MIN_FREQUENCY, MAX_FREQUENCY = 2, 9_999
+"""The rule language fixes these limits, so that a ruleset loads here as on a stock manager."""
 
 _CUT_DIGITS = {"maxsize": 4, "timeframe": 5, "ignore": 6, "accuracy": 4}
 """The number of digits that count; the rest is ignored."""

@@ -159,6 +159,7 @@ def item(row: AgentRow) -> dict[str, Any]:
 _DATE_SIGNS = frozenset("0123456789-:t+")
 _DATE_MARKS = frozenset("-:")
 _DAY_S = 86400
+"""Days in UTC all have this length."""
 
 
 def is_of_date(wanted: str) -> bool:

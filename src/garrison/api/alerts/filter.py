@@ -14,6 +14,7 @@ MOMENT = formats.form("moment", r"[0-9]{1,9}[smhdw]?|[0-9]{4}-[0-9]{2}-[0-9]{2}[
 TEXT = formats.form("text", r"[^\x00]+", 1024)
 LAST_DAY = "24h"
 MAX_LEVEL = 16
+"""The rule language fixes the highest level."""
 
 TIMES = (
     Parameter(

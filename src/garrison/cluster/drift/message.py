@@ -23,6 +23,7 @@ call fails."""
 
 MAX_TEXT = 1_000
 MAX_UNAPPLIED = 50
+"""Halved, the report of a node with many faults is refused; doubled, a hostile node can send more text."""
 
 
 def encode_settings(settings: NodeSettings) -> dict[str, Any]:

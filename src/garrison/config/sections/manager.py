@@ -39,7 +39,9 @@ _MIN_ROTATE_S = 600
 """Half of it allows twice as many files; twice as much refuses intervals of existing configurations."""
 
 _MAX_SESSIONS, _MAX_SESSION_S, _MAX_BEFORE_REFUSAL = 500, 31_536_000, 65_534
+"""The limits of a stock manager, so that both read `<rule_test>` alike."""
 _MIN_OUTPUT_BYTES, _MAX_OUTPUT_BYTES = 1_000_000, 1 << 40
+"""The range that a stock manager accepts for `<max_output_size>`."""
 
 
 def read_global(sections: list[Section]) -> GlobalConfig:

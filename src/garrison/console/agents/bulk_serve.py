@@ -11,6 +11,7 @@ from garrison.ground.tasks import TaskSet
 
 MAX_REASONS = 20
 MAX_SHOWN_IDS = 10
+"""Reasons of failures, and agents for each. Halved, the report hides more; doubled, it is harder to scan."""
 
 
 @dataclass(frozen=True, slots=True)

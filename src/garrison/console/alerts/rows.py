@@ -18,6 +18,8 @@ MAX_SHOWN = 16_000
 MAX_FACTS = 40
 MAX_FACT = 300
 _MAX_DEPTH = 4
+"""The shown fields of an alert. Halved, more of them appear only in its JSON; doubled, one hostile log makes the page
+larger."""
 
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9_]+(?:[.\-][A-Za-z0-9_]+)*")
 _PLAIN_VALUE = re.compile(r"[^;,()\[\]]{1,200}")

@@ -11,7 +11,9 @@ from garrison.console.texts.logtest_results import LogTestResult, failed_trial, 
 from garrison.console.visit import FormFields, Visit
 
 MAX_LOGS = 100
+"""Lines of one test. Halved, rules with a high frequency cannot be tried; doubled, the answer takes twice as long."""
 MAX_LOG = 60_000
+"""Characters of a line. Halved, long events are cut; doubled, the log test refuses the request."""
 FORMATS = ("syslog", "json", "eventchannel", "audit", "command", "full_command", "multi-line")
 USUAL_LOCATION = "stdin"
 

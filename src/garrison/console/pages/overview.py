@@ -18,6 +18,7 @@ BANDS = ("high", "medium", "low")
 STATES = ("disconnected", "pending", "active", "never_connected")
 """States of agents, from the bottom of the chart to its top."""
 MAX_VERSIONS = 5
+"""Halved, the overview hides common versions; doubled, the card outgrows its neighbors."""
 
 
 def routes() -> list[PageRoute]:

@@ -28,6 +28,8 @@ MAX_ABOVE = 12
 """Greatest number of parent levels that are shown. It also ends circles."""
 MAX_RULES = 20_000
 MAX_CHILDREN = 200
+"""Rules that are searched for children, and children that are shown. Halved, large rulesets miss some; doubled, the
+page is slower."""
 FIRED, BARS = "24h", 96
 
 

@@ -27,7 +27,9 @@ from garrison.fabric.identity.restricted_nodes import RestrictedNode, user_of
 from garrison.ground.errors import ConfigError, Fault
 
 MAX_MEMBERS = 7
+"""Halved, the cluster survives the loss of only one member; doubled, each election needs more votes."""
 MAX_REPLICAS = 5
+"""JetStream keeps at most five copies of a stream."""
 
 MAX_PAYLOAD_BYTES = 2 << 20
 """`link.MAX_VALUE_BYTES` with room for headers and envelopes. Halved: the longest values are refused. Doubled: more

@@ -24,6 +24,7 @@ from garrison.fabric.identity.certificates import Authorities, NodeCertificate
 from garrison.ground.errors import PeerError
 
 MAX_BYTES = 64 * 1024
+"""A bundle has a few kilobytes, so half would do. Doubled, more of a wrong file is parsed."""
 _PEM = re.compile(rb"-----BEGIN ([A-Z ]+)-----\n[A-Za-z0-9+/=\n]+-----END \1-----\n")
 
 

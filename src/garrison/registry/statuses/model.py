@@ -34,8 +34,11 @@ NO_KEEPALIVE = 4
 RESET_BY_MANAGER = 5
 
 _MAX_TEXT = 70_000
+"""Halved, a status with a full keepalive is refused; doubled, a hostile node can take more memory."""
 _MAX_EPOCH = 1 << 53
+"""Larger whole numbers are not exact in every JSON reader."""
 _MAX_AGE_S = 1e9
+"""About 30 years. The exact value does not matter: it refuses ages that would overflow a date."""
 
 
 class AgentStatus(Struct, frozen=True, kw_only=True, gc=False):
