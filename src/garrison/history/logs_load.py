@@ -46,7 +46,7 @@ def time_ms(line: bytes) -> int | None:
 
 
 @dataclass(frozen=True, slots=True)
-class LogFile:
+class SourceLogFile:
     """One log file. `size_bytes` counts complete lines; for a compressed file it is only the hint of its last bytes."""
 
     path: Path
@@ -133,7 +133,7 @@ def _line_end(file: io.BufferedIOBase, size: int) -> int:
     return 0
 
 
-def read_log(path: Path) -> LogFile:
+def read_log(path: Path) -> SourceLogFile:
     """Return name and size of a log file. Raises `StoreError`."""
     with _opened(path) as file:
         stat = os.fstat(file.fileno())
@@ -150,7 +150,7 @@ def read_log(path: Path) -> LogFile:
         if not head.strip():  # many files can begin with an empty line
             head += file.readline(HEAD_BYTES)
         size = size if head else 0
-        return LogFile(
+        return SourceLogFile(
             path, hashlib.sha256(head).hexdigest()[:16], size, min(max(0, int(stat.st_mtime * 1000)), MAX_MS)
         )
 

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from garrison.ground.errors import StoreError
 from garrison.history.folder_store import SegmentFolder
-from garrison.history.logs_load import LogFile, log_paths, read_log
+from garrison.history.logs_load import SourceLogFile, log_paths, read_log
 from garrison.history.segments import DAY_MS, Segment, by_source, current, lost
 
 SLACK_MS = 300_000
@@ -25,7 +25,7 @@ class HistoryPart(NamedTuple):
     first_ms: int
     last_ms: int
     segments: tuple[Segment, ...] = ()
-    log: LogFile | None = None
+    log: SourceLogFile | None = None
     begin: int = 0
     end: int = 0
 
@@ -75,7 +75,7 @@ def find_parts(folder: SegmentFolder, since_ms: int, until_ms: int) -> tuple[lis
     return sorted(parts, key=lambda part: (part.first_ms, part.begin)), faults
 
 
-def _open_parts(log: LogFile, segments: list[Segment], day_ms: int) -> Iterator[HistoryPart]:
+def _open_parts(log: SourceLogFile, segments: list[Segment], day_ms: int) -> Iterator[HistoryPart]:
     for begin, end in log.open_ranges(segments):
         marks = [(begin, None), (end, None)] if log.is_compressed else log.marks(begin, end)
         for (left, first), (right, last) in pairwise(marks):

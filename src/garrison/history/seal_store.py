@@ -21,7 +21,7 @@ from garrison.ground.files import write_atomic
 from garrison.history.columns import parsed
 from garrison.history.engine_load import PARQUET, HistoryEngine, file_list
 from garrison.history.folder_store import FILE_MODE, SegmentFolder, checksum_of, locked, make_root
-from garrison.history.logs_load import BLOCK_BYTES, LogFile
+from garrison.history.logs_load import BLOCK_BYTES, SourceLogFile
 from garrison.history.segments import GONE, MAX_SEGMENT_BYTES, NO_END, WORDS, Segment, by_source, current
 from garrison.history.text import words_of
 
@@ -56,7 +56,7 @@ def _writing(logs: Path) -> Iterator[HistoryEngine]:
         raise StoreError("logs/history", str(error).partition("\n")[0]) from error
 
 
-def seal(folder: SegmentFolder, log: LogFile, max_bytes: int = MAX_SEGMENT_BYTES) -> Iterator[Segment]:
+def seal(folder: SegmentFolder, log: SourceLogFile, max_bytes: int = MAX_SEGMENT_BYTES) -> Iterator[Segment]:
     """Seal all open ranges of a log file, and yield the new segments.
 
     Raises `StoreError`. The readable beginning of a damaged log file is sealed before that.

@@ -12,7 +12,7 @@ from garrison.alerts.rotation import EVENT_SPOOL
 from garrison.config.model import HistoryConfig
 from garrison.ground.errors import StoreError
 from garrison.history.folder_store import SegmentFolder, all_folders, locked
-from garrison.history.logs_load import STREAMS, LogFile, log_paths, read_log
+from garrison.history.logs_load import STREAMS, SourceLogFile, log_paths, read_log
 from garrison.history.retention import StoredFile, expired
 from garrison.history.segments import (
     GONE,
@@ -46,7 +46,7 @@ class FolderSurvey:
         self._now_ms = now_ms
         self.segments = folder.segments()
         self._of_source = by_source(self.segments)
-        self.files: list[LogFile] = []
+        self.files: list[SourceLogFile] = []
         self.faults: list[str] = []
         for _, path in () if folder.owner else log_paths(folder.logs, folder.kind):
             try:
@@ -54,22 +54,22 @@ class FolderSurvey:
             except StoreError as error:
                 self.faults.append(str(error))
 
-    def open_ranges(self, file: LogFile) -> list[tuple[int, int]]:
+    def open_ranges(self, file: SourceLogFile) -> list[tuple[int, int]]:
         """Return the byte ranges of a log file that are not sealed."""
         return file.open_ranges(self._of_source.get(file.source, []))
 
-    def is_closed(self, file: LogFile) -> bool:
+    def is_closed(self, file: SourceLogFile) -> bool:
         """Return True when the node no longer writes to the file."""
         with suppress(FileNotFoundError):
             if (self.folder.logs / STREAMS[self.folder.kind].link_path).samefile(file.path):
                 return False
         return abs(self._now_ms - file.changed_ms) >= QUIET_MS
 
-    def due(self, seal_after_s: int) -> list[LogFile]:
+    def due(self, seal_after_s: int) -> list[SourceLogFile]:
         """Return the log files that should be sealed now, the newest first."""
         return [file for file in reversed(self.files) if self._is_due(file, seal_after_s)]
 
-    def _is_due(self, file: LogFile, seal_after_s: int) -> bool:
+    def _is_due(self, file: SourceLogFile, seal_after_s: int) -> bool:
         ranges = self.open_ranges(file)
         if not ranges:
             return False

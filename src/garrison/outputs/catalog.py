@@ -24,9 +24,9 @@ def make_destination(context: OutputContext) -> Destination:
 
             return ScriptDestination(config, context)
         case stock.SyslogOutputConfig():
-            from garrison.outputs.destinations.syslog.client import SyslogDatagrams, SyslogStream
+            from garrison.outputs.destinations.syslog.client import SyslogConnection, SyslogDatagrams
 
-            return (SyslogDatagrams if config.protocol == "udp" else SyslogStream)(config, context)
+            return (SyslogDatagrams if config.protocol == "udp" else SyslogConnection)(config, context)
         case kinds.WebhookConfig():
             from garrison.outputs.destinations.webhook.client import WebhookDestination
 

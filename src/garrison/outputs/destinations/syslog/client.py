@@ -70,7 +70,7 @@ class SyslogDatagrams(Destination):
             self._socket.close()
 
 
-class SyslogStream(Destination):
+class SyslogConnection(Destination):
     """TCP and TLS."""
 
     def __init__(self, config: SyslogOutputConfig, context: OutputContext) -> None:
