@@ -10,6 +10,7 @@ from garrison.alerts.record import Context
 from garrison.alerts.response import ResponseOrder
 from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.config.model import ManagerConfig, RespondingConfig, ResponseConfig
+from garrison.outputs.alert import decode_alert
 from garrison.pipeline.events import EventPipeline
 from garrison.pipeline.response_orders import RuleOrders
 from tests.sigma.lab import SigmaLab, rule, uuid_of
@@ -68,6 +69,8 @@ def test_one_further_alert_names_all_rules(tmp_path: Path) -> None:
     assert {name for name in first | second if first[name] != second[name]} == {"rule", "id"}
     assert (tmp_path / "alerts/alerts.log").read_text().endswith("sigma.300000: level 5: mild (The team)\n\n")
     assert len((tmp_path / "archives/archives.json").read_bytes().splitlines()) == 1
+    outgoing = decode_alert(json.dumps(second).encode(), "1", 0)
+    assert outgoing is not None and outgoing.rule_ids == ["300001", "300000"]
     assert responses == ["any0", "mild0"]
 
 

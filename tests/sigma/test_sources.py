@@ -50,6 +50,7 @@ CASES: dict[str, tuple[str, str, object]] = {
     "bind": ("category: dns", "{query: a.example, record_type: TXT}", HEAD + "named[9]: client @0x7f 192.0.2.1#4000 (a.example): query: a.example IN TXT +E(0)K (192.0.2.2)"),
     "dnsmasq": ("category: dns", "{query: b.example}", HEAD + "dnsmasq[9]: query[A] b.example from 192.0.2.1"),
     "unbound": ("category: dns", "{query: c.example}", HEAD + "unbound[9]: [9:0] info: 192.0.2.1 c.example. A IN"),
+    "unbound-file": ("category: dns", "{query: d.example}", "[1798157899] unbound[25157:0] info: 127.0.0.1 d.example. TXT IN"),
     "zeek": ("category: dns", "{answer: two}", {"id.orig_h": "192.0.2.1", "trans_id": 1, "answers": ["one", "two"]}),
     "fortigate": (SERVICE("fortigate", "event"), "{action: Add, cfgpath: system.admin}", 'date=2026-12-10 logid="0100044547" type="event" action="Add" cfgpath="system.admin"'),
     "cloudtrail": (SERVICE("aws", "cloudtrail"), "{eventName: Run, errorCode: null, requestParameters.list.enable: false, requestParameters|contains: '\"enable\":true'}",
@@ -77,6 +78,15 @@ def lab() -> SigmaLab:
 def test_a_log_matches_the_rule_of_its_source_alone(name: str) -> None:
     log = CASES[name][2]
     assert lab().titles(log if isinstance(log, str) else json.dumps(log)) == [name]
+
+
+def test_a_field_that_the_format_lacks_is_not_empty() -> None:
+    empty = SigmaLab(
+        rule("{c-useragent: ''}", "category: proxy"), rule("{Company: null}", PROCESS("windows"), "b")
+    )
+    line = f'192.0.2.1 - - {TIME} "GET http://example.org/ HTTP/1.1" 200 9 {{}}TCP_MISS:HIER_DIRECT'
+    assert [empty.titles(line.format(headers)) for headers in ('"-" "-" ', "")] == [["found"], []]
+    assert [empty.titles(log) for log in (windows(1), windows(4688, "Security"))] == [["b"], []]
 
 
 @pytest.mark.parametrize(

@@ -53,6 +53,14 @@ class OutgoingAlert:
         return texts_of(self.fields, "rule.groups") + more
 
     @property
+    def rule_ids(self) -> list[str]:
+        """The id of the rule; for a Sigma alert, those of all its rules."""
+        match self.fields:
+            case {"rule": {"sigma": list(matches)}}:
+                return [text for each in matches for text in texts_of(each, "id")]
+        return texts_of(self.fields, "rule.id")
+
+    @property
     def host(self) -> str:
         """The sender as in alerts.log: `(web01) 10.0.0.5` for an agent, else a host name."""
         if agent_of(self.fields) == "000":
@@ -107,7 +115,7 @@ def filter_tests(wanted: OutputFilter) -> list[AlertTest]:
     if wanted.needs_mail_flag:
         tests.append(lambda alert: alert.text("rule.mail") == "true")
     if wanted.rule_ids:
-        tests.append(lambda alert: alert.text("rule.id") in wanted.rule_ids)
+        tests.append(lambda alert: any(each in wanted.rule_ids for each in alert.rule_ids))
     if wanted.group_names:
         tests.append(lambda alert: not wanted.group_names.isdisjoint(alert.groups))
     if wanted.group_pattern:

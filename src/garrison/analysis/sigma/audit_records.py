@@ -24,6 +24,7 @@ _PAIR = re.compile(rb"""(?<![^\s\x1d'])([\w\[\]-]++)=(?:"([^"]*+)"|([^\s\x1d']*+
 _HEX = re.compile(rb"(?:[0-9A-F]{2})++")
 _ARGUMENT = re.compile(rb"(a\d++)(?:\[\d++\])?")
 _ENCODED = frozenset(b"acct cmd comm cwd data exe key name path proctitle".split())
+_UNLOGGED = (b"parentimage", b"parentcommandline", b"parentuser")
 
 _Values = dict[bytes, bytes]
 
@@ -47,7 +48,9 @@ def _read(event: Event) -> list[SigmaRecord]:
         # Without the record SYSCALL only the command's name is known. Rules expect a slash in front of it.
         image = process[b"image"] or posixpath.join(b"/", arguments[0])
         records.append(
-            SigmaRecord((_PROCESS,), process | {b"image": image, b"commandline": b" ".join(arguments)})
+            SigmaRecord(
+                (_PROCESS,), process | {b"image": image, b"commandline": b" ".join(arguments)}, _UNLOGGED
+            )
         )
     for values in parts:
         if values.get(b"nametype") == b"CREATE" and b"name" in values:

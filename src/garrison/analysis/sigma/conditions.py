@@ -37,18 +37,22 @@ _EDGES: Final = {
 }
 
 
-def compile_formula(formula: model.Formula, depth: int = 0) -> RecordTest:
+def compile_formula(formula: model.Formula, depth: int = 0, is_negated: bool = False) -> RecordTest:
     """Return the test of a formula. Raises `ValueError` for an invalid expression or network, and for deep nesting."""
     if depth > MAX_DEPTH:
         raise ValueError(TOO_DEEP)
     if isinstance(formula, model.Conjunction):
-        return _all([compile_formula(part, depth + 1) for part in formula.parts])
+        return _all([compile_formula(part, depth + 1, is_negated) for part in formula.parts])
     if isinstance(formula, model.Disjunction):
-        return _any([compile_formula(part, depth + 1) for part in formula.parts])
+        return _any([compile_formula(part, depth + 1, is_negated) for part in formula.parts])
     if isinstance(formula, model.Negation):
-        inner = compile_formula(formula.part, depth + 1)
+        inner = compile_formula(formula.part, depth + 1, not is_negated)
         return lambda record: not inner(record)
-    return _field_test(field_key(formula.field.encode()), formula)
+    key = field_key(formula.field.encode())
+    if isinstance(formula, model.ExistsTest) and is_negated:
+        # A rule for empty user agents must not match every line of a log without user agents.
+        return lambda record: bool(record.folded(key)) or key in record.unlogged
+    return _field_test(key, formula)
 
 
 def needles_of(test: model.TextTest) -> list[bytes]:

@@ -33,11 +33,17 @@ def field_key(name: bytes) -> bytes:
 
 
 class SigmaRecord:
-    """The fields of one event by `field_key`. Without a field WHOLE_TEXT, keywords search all values."""
+    """The fields of one event by `field_key`. Without a field WHOLE_TEXT, keywords search all values.
 
-    __slots__ = ("_folded", "sources", "values")
+    `unlogged` has the fields that the format of this log lacks. Nothing shows that they were empty.
+    """
 
-    def __init__(self, sources: tuple[str, ...], values: dict[bytes, bytes]) -> None:
+    __slots__ = ("_folded", "sources", "unlogged", "values")
+
+    def __init__(
+        self, sources: tuple[str, ...], values: dict[bytes, bytes], unlogged: tuple[bytes, ...] = ()
+    ) -> None:
+        self.unlogged = unlogged
         self.sources = sources
         self.values = values
         self._folded: dict[bytes, bytes] = {}

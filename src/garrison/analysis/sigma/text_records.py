@@ -23,15 +23,14 @@ _SQUID_RESULT = re.compile(rb" (?:TCP|NONE)[A-Z_]*+:[A-Z_]")
 _URL = re.compile(rb"(?:[A-Za-z]++://)?(?:[^/?@]*+@)?(\[[^\]]*+\]|[^/?:]*+)[^/?]*+(.*)", re.DOTALL)
 _REQUEST_FIELDS = """c-ip src_ip cs-username cs-method sc-status cs-referer cs-referrer cs-user-agent c-useragent
     cs-host r-dns c-uri cs-uri c-uri-stem cs-uri-stem c-uri-query cs-uri-query c-uri-extension dst_ip"""
+_HEADERS = (b"cs-host", b"cs-cookie", b"cs-referer", b"cs-referrer", b"cs-user-agent", b"c-useragent")
 
-_BIND_QUERY = re.compile(
-    rb"client (?:@\S++ )?(?P<ip>[^\s#]++)#.{0,400}? query: (?P<name>\S++) IN (?P<type>\w+)"
-)
 _QUERIES = {
     b"dnsmasq": re.compile(rb"query\[(?P<type>\w++)\] (?P<name>\S++) from (?P<ip>\S+)"),
-    b"unbound": re.compile(rb" (?:info|query): (?P<ip>\S++) (?P<name>\S++) (?P<type>\w++) IN$"),
-    b"named": _BIND_QUERY,
-    None: _BIND_QUERY,
+    b"unbound": re.compile(rb"\] (?:info|query): (?P<ip>\S++) (?P<name>\S++) (?P<type>\w++) IN$"),
+    b"named": re.compile(
+        rb"client (?:@\S++ )?(?P<ip>[^\s#]++)#\d++\S*+ \(\S++ (?:view \S++ )?query: (?P<name>\S++) IN (?P<type>\w+)"
+    ),
 }
 _FORTIGATE_PAIR = re.compile(rb"(?<!\S)(\w++)=(?:%b|(\S*+))" % _QUOTED)
 
@@ -97,7 +96,9 @@ def _read_request(event: Event) -> list[SigmaRecord]:
         **dict.fromkeys((b"cs-referer", b"cs-referrer"), referrer),
         **dict.fromkeys((b"cs-user-agent", b"c-useragent"), agent),
     }
-    return [SigmaRecord((source,), values | _url_values(url, host))]
+    values |= _url_values(url, host)
+    # A format with the header shows `-` if the client sent none.
+    return [SigmaRecord((source,), values, tuple(key for key in _HEADERS if not values.get(key)))]
 
 
 def _url_values(url: bytes, host: bytes) -> dict[bytes, bytes]:
@@ -121,11 +122,14 @@ def _either(whole: bytes, part: bytes) -> bytes:
 
 
 def _read_query(event: Event) -> list[SigmaRecord]:
-    pattern = _QUERIES.get(event.program_name)
-    if pattern is None or event.log.startswith(b"{") or not (found := pattern.search(event.log)):
+    if event.log.startswith(b"{"):
         return []
-    values = {b"query": found["name"].removesuffix(b"."), b"recordtype": found["type"], b"srcip": found["ip"]}
-    return [SigmaRecord(("dns",), values)]
+    for program, pattern in _QUERIES.items():
+        if event.program_name in (program, None) and (found := pattern.search(event.log)):
+            query = found["name"].removesuffix(b".")
+            values = {b"query": query, b"recordtype": found["type"], b"srcip": found["ip"]}
+            return [SigmaRecord(("dns",), values, (b"answer",))]
+    return []
 
 
 def _read_fortigate(event: Event) -> list[SigmaRecord]:

@@ -120,6 +120,11 @@ _PROCESS_NAMES: Final = {
     b"image": b"newprocessname",
     b"parentimage": b"parentprocessname",
 }
+_UNLOGGED_BY_4688: Final = tuple(
+    b"""commandline company currentdirectory description fileversion hashes originalfilename parentcommandline
+    parentimage parentuser product""".split()
+)
+"""The command line depends on a policy, and the parent on the version of Windows."""
 _ANTIVIRUS_NAMES: Final = {b"signature": b"threatname", b"filename": b"path"}
 _COMMON_NAMES: Final = {b"computername": b"computer"}
 _INTEGRITY_LEVELS: Final = {
@@ -160,7 +165,8 @@ def _read_windows(event: Event) -> list[SigmaRecord]:
         values[b"auditpolicychanges"] = values[b"auditpolicychangesid"]
     if event_id == b"4688":
         _add_process(values)
-    elif sources[-1] == "antivirus":
+        return [SigmaRecord(sources, values, _UNLOGGED_BY_4688)]
+    if sources[-1] == "antivirus":
         _add_names(values, _ANTIVIRUS_NAMES)
     elif sources[-1] == "windows/registry_event" and values.get(b"eventtype") in _REGISTRY_CHANGES:
         sources = (*sources, _REGISTRY_CHANGES[values[b"eventtype"]])
