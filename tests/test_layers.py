@@ -80,7 +80,7 @@ REVIEWED = {
     "bench/load/tally.py": "from_json*2 to_json total*4",
     "cli/agent_auth.py": "parse*2",
     "cli/agent_control.py": "__init__*2",
-    "cli/cluster/config.py": "_diff",
+    "cluster/control/client.py": "_shown",
     "api/backend/serve.py": "_read_with",
     "node/parts.py": "__get__ build_all*2",
     "node/config_load.py": "_changed*2 unapplied*2",

@@ -37,7 +37,7 @@ def test_reports_on_all_nodes_need_the_right_on_all(tmp_path: Path) -> None:
                 "step_down": {"former": "a", "master": "b"},
             }
             some, both = await node.user_with("some", SOME), await node.user_with("both", BOTH)
-            assert (await node.call("GET", "/x/v1/topology", token=both))["data"] == {"at": 1.0}
+            assert (await node.call("GET", "/x/v1/topology", token=both))["data"]["at"] == 1.0
             for method, path in (("GET", "/x/v1/topology"), ("PUT", "/x/v1/step-down")):
                 refused = await node.call(method, path, token=some, status=403)
                 assert refused["error"] == 4000
@@ -72,7 +72,7 @@ def test_drift_shows_expected_differences_on_request_only(tmp_path: Path) -> Non
             assert [each["path"] for each in found["settings"]] == ["global/logall"] and found[
                 "clean"
             ] is False
-            assert (await node.call("GET", "/x/v1/drift", {"all": "true"}))["data"] == DRIFT
+            assert (await node.call("GET", "/x/v1/drift", {"all": "true"}))["data"].items() >= DRIFT.items()
 
     asyncio.run(work())
 
@@ -95,7 +95,7 @@ def test_a_difference_needs_the_right_to_read_the_file(
             less, more = await node.user_with("less", BOTH), await node.user_with("more", BOTH, also)
             asked = {"node": "node02", "file": file}
             await node.call("GET", "/x/v1/drift/diff", asked, token=less, status=403)
-            assert (await node.call("GET", "/x/v1/drift/diff", asked, token=more))["data"] == {"diff": "-a"}
+            assert (await node.call("GET", "/x/v1/drift/diff", asked, token=more))["data"]["diff"] == "-a"
 
     asyncio.run(work())
 

@@ -14,11 +14,13 @@ import pytest
 from garrison.api.nodes import log_lines
 from garrison.api.nodes.node_list_views import health_item
 from garrison.api.nodes.statistics import NodeHours
+from garrison.cluster.questions.nodes import NodeHealth
 from garrison.config import xml_json
 from garrison.config.xml import decode_xml
 from garrison.fabric.link import NodeAway
 from garrison.ground.errors import Refused
 from tests.support.api.node import ApiNode, api_node, settings_of
+from tests.support.questions import filled
 
 Work = Callable[[ApiNode], Awaitable[None]]
 
@@ -61,7 +63,7 @@ def test_one_node_of_many(tmp_path: Path) -> None:
         assert lost["error"] == 1 and failed(lost) == {1730: ["node99"]}
         node.cluster.answers["status"] = NodeAway("silence")
         assert failed(await node.call("GET", "/cluster/node02/status")) == {3023: ["node02"]}
-        node.cluster.answers["status"] = {"nonsense": 1}
+        node.cluster.answers["status"] = {"items": 1}
         assert failed(await node.call("GET", "/cluster/node02/status")) == {3023: ["node02"]}
         node.cluster.answers["configuration"] = {"raw": "<ossec_config/>"}
         assert await node.call("GET", "/manager/configuration", {"raw": "true"}) == b"<ossec_config/>"
@@ -242,11 +244,11 @@ def test_health_of_a_worker() -> None:
         "integrity_check": {"start": "a", "end": "b", "duration_s": 1.0},
         "integrity_sync": None,
     }
-    item = health_item(report)
+    item = health_item(filled(report, NodeHealth))
     assert item["info"]["n_active_agents"] == 4 and item["status"]["last_keep_alive"] == "n/a"
     assert item["status"]["last_check_integrity"] == {"date_start_master": "a", "date_end_master": "b"}
     assert item["status"]["last_sync_integrity"]["date_end_master"] == "n/a"
-    assert set(health_item({**report, "type": "master"})) == {"info"}
+    assert set(health_item(filled({**report, "type": "master"}, NodeHealth))) == {"info"}
 
 
 CONF = """<ossec_config><cluster><key>0123456789abcdef</key><node_name>n</node_name></cluster>

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import json
 from collections.abc import Iterator
 from typing import Any
@@ -11,6 +10,7 @@ import pytest
 
 from garrison.cli.cluster import drain as cluster_drain
 from garrison.cli.cluster import rebalance as cluster_rebalance
+from garrison.cli.main import main
 from garrison.cluster.control import client as control_client
 from garrison.ground.errors import Refused
 
@@ -39,9 +39,9 @@ class Answers:
     def __init__(self, monkeypatch: pytest.MonkeyPatch, **answers: list[Any]) -> None:
         self._left: dict[str, Iterator[Any]] = {name: iter(found) for name, found in answers.items()}
         self._last: dict[str, Any] = {}
-        for module in (control_client, cluster_drain, cluster_rebalance):
-            monkeypatch.setattr(module, "exchange", self.ask)
-            monkeypatch.setattr(module, "POLL_INTERVAL_S", 0.0, raising=False)
+        monkeypatch.setattr(control_client, "exchange", self.ask)
+        for module in (cluster_drain, cluster_rebalance):
+            monkeypatch.setattr(module, "POLL_INTERVAL_S", 0.0)
 
     def ask(self, home: Any, command: str, arguments: Any = None, *, timeout_s: float = 20.0) -> Any:
         answer = self._last[command] = next(self._left[command], self._last.get(command))
@@ -50,26 +50,21 @@ class Answers:
         return answer
 
 
-def run(module: Any, add: str, name: str, *words: str) -> int:
-    parser = argparse.ArgumentParser()
-    getattr(module, add)(parser)
-    status: int = getattr(module, name)(parser.parse_args([*words, "--home", "/h"]))
-    return status
-
-
 def drain(*words: str) -> int:
-    return run(cluster_drain, "add_drain_arguments", "run_drain", *words)
+    return main(["cluster", "drain", *words, "--home", "/h"])
 
 
 def rebalance(*words: str) -> int:
-    return run(cluster_rebalance, "add_arguments", "run", *words)
+    return main(["cluster", "rebalance", *words, "--home", "/h"])
 
 
 def test_drain_names_missing_agents_and_the_next_step(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     away = Refused("Node 'w1' does not answer", 1730)
-    Answers(monkeypatch, drain=[{"was_drained": False}], drain_progress=[BUSY, BUSY, away, EMPTY])
+    Answers(
+        monkeypatch, drain=[{"node": "w1", "was_drained": False}], drain_progress=[BUSY, BUSY, away, EMPTY]
+    )
     assert drain("w1") == 0
     said = capsys.readouterr().out
     assert said.count("w1: 3 agents remain, 7 moved to other nodes, 1 on the way") == 1
@@ -82,12 +77,14 @@ def test_drain_names_missing_agents_and_the_next_step(
 def test_drain_goes_on_after_the_time_limit_and_after_an_interrupt(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    Answers(monkeypatch, drain=[{"was_drained": True}], drain_progress=[BUSY])
+    Answers(monkeypatch, drain=[{"node": "w1", "was_drained": True}], drain_progress=[BUSY])
     assert drain("w1", "--wait", "0.01") == 1
     assert "still has 3 agents after 0.01 s. The drain goes on" in capsys.readouterr().err
     assert drain("w1", "--wait", "0", "--json") == 0
     assert json.loads(capsys.readouterr().out) == BUSY
-    Answers(monkeypatch, drain=[{"was_drained": True}], drain_progress=[BUSY, KeyboardInterrupt()])
+    Answers(
+        monkeypatch, drain=[{"node": "w1", "was_drained": True}], drain_progress=[BUSY, KeyboardInterrupt()]
+    )
     assert drain("w1") == 1 and "The drain of w1 goes on" in capsys.readouterr().err
 
 

@@ -15,6 +15,7 @@ import pytest
 from garrison.agent.requests import AgentState, state_file
 from garrison.cli import control
 from garrison.cli.control import ALONE_AFTER_S, NODE_PARTS, Service, missing_members_text, reload
+from garrison.cluster.questions.nodes import ReloadOutcome
 
 FAULT = "etc/rules/local_rules.xml:3: error: rule 100001: unknown element <mach>; did you mean <match>?"
 
@@ -40,7 +41,7 @@ def test_reload(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     monkeypatch.setattr(control, "running_pid", lambda service: os.getpid())
-    monkeypatch.setattr(control, "exchange", lambda home, command, timeout_s: outcome)
+    monkeypatch.setattr(control, "ask", lambda home, question, timeout_s: ReloadOutcome(**outcome))
     service = Service(home=tmp_path, kind="node", parts=NODE_PARTS)
     assert reload(service, as_json=False) == status
     assert capsys.readouterr().out == said

@@ -231,7 +231,10 @@ def test_manage_agents(tmp_path: Path, capsys: Printed) -> None:
     }  # fmt: skip
     status, asked = run(manage_agents, tmp_path, answers, "-a", "any", "-n", "web-01")
     out = capsys.readouterr().out
-    assert status == 0 and ("add_agent", {"name": "web-01", "ip": "any", "force": None}) in asked
+    assert (
+        status == 0
+        and ("add_agent", {"name": "web-01", "ip": "any", "id": None, "key": None, "force": None}) in asked
+    )
     assert out.startswith(
         "\n\n****************************************\n* Wazuh v4.14.7 Agent manager.         *\n"
     )

@@ -13,13 +13,12 @@ import pytest
 
 from garrison.alerts.tally import AlertCounts
 from garrison.cluster.balance.plan import BalanceSettings, NodeLoad, plan
-from garrison.cluster.balance.serve import preview_of
-from garrison.cluster.drain.serve import DrainProgress
-from garrison.cluster.drain.store import DrainMark
-from garrison.cluster.failover_commands import balance_of, drain_row
+from garrison.cluster.balance.serve import share_of
+from garrison.cluster.failover_commands import balance_of
+from garrison.cluster.questions.failover import DrainProgress, ListedDrain, RebalancePreview
 from garrison.cluster.status.commands import status_answer
 from garrison.cluster.status.health import ClusterView, MemberView
-from garrison.cluster.status.history import History, HistoryReading, joined
+from garrison.cluster.status.history import ClusterMinutes, History, HistoryReading, joined
 from garrison.cluster.status.known_nodes import KnownNode
 from garrison.cluster.status.lost_agents import losses_of
 from garrison.console.page_table import all_page_routes
@@ -33,6 +32,7 @@ from tests.support.api.node import ApiNode
 from tests.support.clock import FakeClock
 from tests.support.console.pages import console
 from tests.support.played import played
+from tests.support.questions import filled
 
 AT = FakeClock().now().timestamp()
 NOT_MOVING = {"running": False, "outcome": "", "moved": 0, "under_way": 0, "pinned": 0, "master": "m1"}
@@ -75,8 +75,8 @@ SCENES = {
     "drained": Scene(
         view=view(node("m1"), node("m2", closed="this node is drained"), node("m3")),
         drains=(
-            drain_row("m2", DrainMark(at=AT - 60), {"node": "m2", **asdict(DRAINED), "is_master": False}),
-            drain_row("m9", DrainMark(at=AT - 60, forced=True), None),
+            ListedDrain("m2", AT - 60, forced=False, progress=DRAINED),
+            ListedDrain("m9", AT - 60, forced=True, progress=None),
         ),
     ),
     "without a master": Scene(
@@ -123,7 +123,7 @@ def furnish(lab: ApiNode, scene: Scene) -> None:
     }  # fmt: skip
 
 
-def history_of(names: Sequence[str], scene: Scene, states: dict[str, int]) -> dict[str, Any]:
+def history_of(names: Sequence[str], scene: Scene, states: dict[str, int]) -> ClusterMinutes:
     own = History()
     for minute in range(3):
         counts = AlertCounts(levels=(minute,) * 17)
@@ -140,7 +140,10 @@ def failover_of(names: Sequence[str], scene: Scene) -> dict[str, Any]:
         BalanceSettings(),
     )
     made = plan(nodes, {name: [f"{name}-{number}" for number in range(9)] for name in names}, settings)
-    preview = {**preview_of(nodes, made, settings), "why_not": None, "automatic": False, "pinned": 0}
+    shares = [share_of(each, made) for each in nodes]
+    preview = filled(
+        {"balanced": made.is_balanced, "tolerance_percent": 10, "nodes": shares}, RebalancePreview
+    )
     parts: dict[str, Any] = {
         "terms": [asdict(MasterTerm(number=1, node="m1", since=AT - 600, how="silence", former="m2"))],
         "balance": balance_of(preview, NOT_MOVING),

@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+from typing import Any
+
 import pytest
 
 from garrison.cluster import answers
 from garrison.cluster.control.delivery_client import Delivery
-from garrison.cluster.keys.worker_claims import is_free
+from garrison.cluster.keys.worker_claims import may_take
+from garrison.cluster.questions.agents import AskOwnAgent
+from garrison.cluster.questions.nodes import FileHealth
+from garrison.fabric.dispatcher import ask_over
 from garrison.fabric.presence_store import NodeInfo
 from garrison.ground.errors import FabricError, PeerError
+from garrison.ground.questions import decode
+from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire.keepalive import Keepalive
 from tests.support.clock import FakeClock
@@ -59,16 +67,28 @@ def test_an_order_reaches_the_agents_of_the_other_nodes(nonsense: bytes) -> None
 
 
 @pytest.mark.parametrize("nonsense", NONSENSE)
-def test_answers_are_typed(nonsense: bytes) -> None:
-    assert is_free(nonsense)
-    with pytest.raises(FabricError):
-        answers.text_of(nonsense, "answer")
+def test_an_invalid_answer_keeps_out_no_agent_and_is_no_reply(nonsense: bytes) -> None:
+    async def answer(data: bytes) -> bytes:
+        return nonsense
+
+    @played
+    async def scene() -> None:
+        hub = Hub()
+        for name in ("release", "send_request"):
+            hub.link("w1").serve(name, answer)
+        statuses: Any = {"001": AgentStatus(id="001", state="active", node="w1")}
+        trusted: Any = SimpleNamespace(is_restricted=lambda node: False)
+        assert await may_take("001", statuses, hub.link("m1"), trusted, lambda node: True)
+        with pytest.raises(FabricError, match="node w1 sent an invalid answer"):
+            await ask_over(hub.link("m1"), "w1", AskOwnAgent("001", "agent", "getstate"))
+
+    scene()
 
 
 def test_a_health_report_speaks_for_its_own_node_only() -> None:
     told = b'{"name": "m1", "address": "203.0.113.9", "active_agents": 9999, "integrity_check": null}'
-    report = answers.health_of(CARD, told, 3)
-    assert (report["name"], report["address"], report["active_agents"]) == ("w1", "192.0.2.1", 3)
+    report = answers.health_of(CARD, "m1", decode(told, FileHealth), 3)
+    assert (report.name, report.address, report.active_agents) == ("w1", "192.0.2.1", 3)
     for nonsense in (b"", b"[]", b'{"integrity_check": {"start": 3, "end": ""}}', b"[" * 100_000):
         with pytest.raises(PeerError):
-            answers.health_of(CARD, nonsense, 3)
+            decode(nonsense, FileHealth)

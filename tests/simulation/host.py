@@ -152,23 +152,16 @@ class SimNode:
             lease=self.lease, presence=self.presence, registry=self.registry, status_table=self.status_table, shared=self.shared,
             drains=self.drains, known_nodes=self.known_nodes, agents=self.agents, reload=_nothing, status=dict, end=self.stop.set,
         )  # type: ignore[arg-type]  # fmt: skip
-        self.command_sets = (
+        self.dispatcher.add(
             NodeCommands(self.deps),
             AgentCommands(self.deps),
-            GroupCommands(self.deps, clock),
+            GroupCommands(self.deps),
             AgentOrderCommands(self.deps),
             LeadershipCommands(self.deps, clock),
             DrainCommands(self.deps, self.drains, self.draining, clock),
-            BalanceCommands(self.deps, self.balancer, clock),
+            BalanceCommands(self.deps, self.balancer),
         )
-        self.table = {name: do for each in self.command_sets for name, do in each.table().items()}
         self.coordinator.follow_changes()
-        for commands in self.command_sets:
-            commands.serve_nodes()
-
-    def add_commands(self, commands: Any) -> None:
-        self.table |= commands.table()
-        commands.serve_nodes()
 
     async def run(self) -> None:
         """From start to a regular end, in the order of `node.serve`."""

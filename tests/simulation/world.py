@@ -39,6 +39,7 @@ from tests.simulation.faults import FAULTS, Fault
 from tests.simulation.host import Makers, SimNode
 from tests.simulation.loop import Owner, SimLoop, Stuck
 from tests.simulation.pipes import End, Wire
+from tests.support import questions
 
 TROUBLE_S = 40.0
 HEAL_WITHIN_S = 240.0
@@ -302,7 +303,7 @@ class World:
 
     async def tool(self, server: str, command: str, **given: Any) -> Any:
         """The answer of a command, as a tool on that node's host gets it."""
-        outcome = await self.at_node(server, lambda node: node.table[command](given))
+        outcome = await self.at_node(server, lambda node: questions.command(node.dispatcher, command, given))
         self.say(f"{command} {given} at {server}: {outcome!r}")
         return outcome
 

@@ -82,7 +82,7 @@ class Story:
         cluster, address = replace(node.config.cluster, name="story"), node.presence.node_info().address
         placement = Placement(key=key, cluster=cluster, members=cluster.nodes, own=address, address=address)
         keys = self._keys[name] = ClusterKeys(node.home, placement, entropy, lambda: None)
-        node.add_commands(RotationCommands(node.deps, keys, node.restricted_nodes, node.clock, entropy))
+        node.dispatcher.add(RotationCommands(node.deps, keys, node.restricted_nodes, node.clock, entropy))
         self.world.loop.spawn(node.owner, node.restricted_nodes.run(node.stop), name="identities")
 
     async def agent(self, name: str, *servers: str) -> None:

@@ -106,31 +106,9 @@ class ClusterPort(Protocol):
         ...
 
     async def do(self, question: Question[A], who: str, *, is_noted: bool = True) -> A:
-        """Run a command of the tools for `who`. A change is recorded in the journal unless `is_noted` is False."""
-        ...
+        """Run a command of the tools, and record its change in the journal under `who`.
 
-    async def ask_named(
-        self, node: str, question: str, given: Mapping[str, Any], within_s: float = 10.0
-    ) -> Any:
-        """Send a declared question to `node`, which may be this one, and return its answer.
-
-        Errors: `Refused`, `NodeAway`, `FabricError`.
-        """
-        ...
-
-    async def ask_all_named(
-        self, nodes: Sequence[str], question: str, given: Mapping[str, Any], within_s: float = 10.0
-    ) -> dict[str, Any]:
-        """Ask several nodes at once. The result keeps their order; a failed node has its error as the value."""
-        ...
-
-    async def do_named(
-        self, command: str, given: Mapping[str, Any], who: str, *, is_noted: bool = True
-    ) -> Any:
-        """Run a command of the node's tools and record it in the journal under `who`.
-
-        `Refused` and the errors of the engine. A caller that repeats one order for many agents passes
-        `is_noted=False` and records it once with `note`.
+        A caller that repeats one order for many agents passes `is_noted=False` and records it once with `note`.
         """
         ...
 

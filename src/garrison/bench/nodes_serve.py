@@ -18,7 +18,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from garrison.bench.options import AGENT_PORT, CONSOLE_PORT, ENROLL_PORT, BenchmarkTarget
-from garrison.cluster.control.client import exchange
+from garrison.cluster.control.client import ask
+from garrison.cluster.questions.nodes import ShowOwnStatus
 from garrison.config.internal import LOCAL_FILE
 from garrison.ground.errors import GarrisonError, Refused
 
@@ -85,7 +86,7 @@ class OwnNode:
             log = self.home / "logs/terminal.log"
             raise Refused(f"{self.name} did not start:\n{log.read_text(errors='replace')[-2000:]}")
         try:
-            return bool(exchange(self.home, "status")["ready"])
+            return ask(self.home, ShowOwnStatus()).ready
         except GarrisonError:
             return False
 

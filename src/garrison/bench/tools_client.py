@@ -9,7 +9,8 @@ import time
 from pathlib import Path
 
 from garrison.bench.nodes_serve import GARRISON
-from garrison.cluster.control.client import exchange
+from garrison.cluster.control.client import ask
+from garrison.cluster.questions.nodes import ShowOwnStatus
 from garrison.ground.errors import GarrisonError, Refused
 
 TOOL_TIMEOUT_S = 600.0
@@ -54,7 +55,7 @@ async def import_keys(home: Path, path: Path) -> float:
 async def events_received(home: Path) -> int | None:
     """Return the number of events that the manager has received since its start; None if it does not report it."""
     try:
-        return int((await asyncio.to_thread(exchange, home, "status"))["events"])
+        return (await asyncio.to_thread(ask, home, ShowOwnStatus())).events
     except GarrisonError:
         pass
     try:

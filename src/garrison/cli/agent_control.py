@@ -9,12 +9,23 @@ from __future__ import annotations
 import gc
 import json
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
 from garrison.cli.stock_tool import print_log_line, print_worker_name, refuse_on_worker
-from garrison.cluster.control.client import NotRunning, exchange, find_home
+from garrison.cluster.control.client import NotRunning, ask, find_home
+from garrison.cluster.questions.agents import (
+    AgentDetails,
+    BlockAddress,
+    ListAgents,
+    ListedAgent,
+    ListedResponse,
+    ListResponses,
+    OrderOutcome,
+    RestartAgents,
+    ScanAgents,
+    ShowAgent,
+)
 from garrison.ground.errors import Refused
 
 TOOL = "agent_control"
@@ -118,27 +129,25 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def _run(options: ControlOptions, home: Path) -> int:
     if options.list:
-        print(list_text(options, exchange(home, "agents", {"nodes": [], "statuses": []})), end="")
+        print(list_text(options, ask(home, ListAgents())), end="")
         return 0
     if options.info:
         return _info(options, home)
     if options.responses:
-        print(responses_text(exchange(home, "responses")))
+        print(responses_text(ask(home, ListResponses())))
         return 0
     return _send_command(options, home)
 
 
-def list_text(options: ControlOptions, agents: Sequence[Mapping[str, Any]]) -> str:
+def list_text(options: ControlOptions, agents: Sequence[ListedAgent]) -> str:
     """Return the list as text, as CSV (`-s`) or as JSON (`-j`)."""
     chosen = [agent for agent in agents if _is_wanted(options, agent)]
     if options.json:
-        rows = [
-            {"id": row["id"], "name": row["name"], "ip": row["ip"], "status": _word(row)} for row in chosen
-        ]
+        rows = [{"id": row.id, "name": row.name, "ip": row.ip, "status": _word(row)} for row in chosen]
         return json.dumps({"error": 0, "data": rows}, separators=(",", ":"))
     if options.csv:
-        return "".join(f"{row['id']},{_shown(row)},{row['ip']},{_local(row)},\n" for row in chosen)
-    lines = [f"   ID: {row['id']}, Name: {_shown(row)}, IP: {row['ip']}, {_local(row)}\n" for row in chosen]
+        return "".join(f"{row.id},{_shown(row)},{row.ip},{_local(row)},\n" for row in chosen)
+    lines = [f"   ID: {row.id}, Name: {_shown(row)}, IP: {row.ip}, {_local(row)}\n" for row in chosen]
     text = "\nWazuh agent_control. List of available agents:\n"
     if options.only_disconnected:
         text += "\n"
@@ -148,29 +157,29 @@ def list_text(options: ControlOptions, agents: Sequence[Mapping[str, Any]]) -> s
     return text + "\n"
 
 
-def _is_wanted(options: ControlOptions, agent: Mapping[str, Any]) -> bool:
+def _is_wanted(options: ControlOptions, agent: ListedAgent) -> bool:
     if options.only_active:
-        return bool(agent["status"] == "active")
+        return agent.status == "active"
     if options.only_disconnected:
-        return bool(agent["status"] == "disconnected")
+        return agent.status == "disconnected"
     return True
 
 
-def _word(agent: Mapping[str, Any]) -> str:
-    return STATUS_WORDS.get(str(agent["status"]), "Unknown")
+def _word(agent: ListedAgent) -> str:
+    return STATUS_WORDS.get(agent.status, "Unknown")
 
 
-def _local(agent: Mapping[str, Any]) -> str:
-    return "Active/Local" if agent["id"] == "000" else _word(agent)
+def _local(agent: ListedAgent) -> str:
+    return "Active/Local" if agent.id == "000" else _word(agent)
 
 
-def _shown(agent: Mapping[str, Any]) -> str:
-    return f"{agent['name']} (server)" if agent["id"] == "000" else str(agent["name"])
+def _shown(agent: ListedAgent) -> str:
+    return f"{agent.name} (server)" if agent.id == "000" else agent.name
 
 
 def _info(options: ControlOptions, home: Path) -> int:
     try:
-        agent = exchange(home, "agent", {"id": options.info.zfill(3)})
+        agent = ask(home, ShowAgent(options.info.zfill(3)))
     except Refused as error:
         if error.code != 1701:
             raise
@@ -184,38 +193,38 @@ def _info(options: ControlOptions, home: Path) -> int:
     return 0
 
 
-def info_text(options: ControlOptions, agent: Mapping[str, Any]) -> str:
+def info_text(options: ControlOptions, agent: AgentDetails) -> str:
     """Return one agent as text, CSV or JSON; missing values read `(null)` or `Unknown`."""
-    seen = agent["last_keep_alive"]
+    seen = agent.last_keep_alive
     if options.json:
         fields = {
-            "id": agent["id"],
-            "name": agent["name"],
-            "ip": agent["ip"],
+            "id": agent.id,
+            "name": agent.name,
+            "ip": agent.ip,
             "status": _local(agent),
-            "os": agent["os"],
-            "version": agent["version"],
-            "configSum": agent["config_sum"],
-            "mergedSum": agent["merged_sum"],
+            "os": agent.os,
+            "version": agent.version,
+            "configSum": agent.config_sum,
+            "mergedSum": agent.merged_sum,
             "lastKeepAlive": seen,
             "syscheckTime": None,
             "syscheckEndTime": None,
         }
         return json.dumps({"error": 0, "data": fields}, separators=(",", ":"))
     if options.csv:
-        cells = [agent["id"], _shown(agent), agent["ip"], _local(agent), agent["os"], agent["version"], seen]
+        cells = [agent.id, _shown(agent), agent.ip, _local(agent), agent.os, agent.version, seen]
         return ",".join(_or_null(cell) for cell in cells) + ",Unknown,\n"
-    suffix = " (local instance)" if agent["id"] == "000" else ""
+    suffix = " (local instance)" if agent.id == "000" else ""
     return (
         "\nWazuh agent_control. Agent information:\n"
-        f"   Agent ID:   {agent['id']}{suffix}\n"
-        f"   Agent Name: {agent['name']}\n"
-        f"   IP address: {agent['ip']}\n"
+        f"   Agent ID:   {agent.id}{suffix}\n"
+        f"   Agent Name: {agent.name}\n"
+        f"   IP address: {agent.ip}\n"
         f"   Status:     {_local(agent)}\n\n"
-        f"   Operating system:    {_or_null(agent['os'])}\n"
-        f"   Client version:      {_or_null(agent['version'])}\n"
-        f"   Configuration hash:  {_or_null(agent['config_sum'])}\n"
-        f"   Shared file hash:    {_or_null(agent['merged_sum'])}\n"
+        f"   Operating system:    {_or_null(agent.os)}\n"
+        f"   Client version:      {_or_null(agent.version)}\n"
+        f"   Configuration hash:  {_or_null(agent.config_sum)}\n"
+        f"   Shared file hash:    {_or_null(agent.merged_sum)}\n"
         f"   Last keep alive:     {_or_null(seen)}\n\n"
         "   Syscheck last started at:  Unknown\n"
         "   Syscheck last ended at:    Unknown\n"
@@ -226,10 +235,10 @@ def _or_null(value: object) -> str:
     return "(null)" if value in (None, "") else str(value)
 
 
-def responses_text(responses: Sequence[Mapping[str, Any]]) -> str:
+def responses_text(responses: Sequence[ListedResponse]) -> str:
     """Return the output of `-L`."""
     lines = ["", "Wazuh agent_control. Available active responses:", ""]
-    lines += [f"   Response name: {row['name']}, command: {row['command']}" for row in responses]
+    lines += [f"   Response name: {row.name}, command: {row.command}" for row in responses]
     if not responses:
         lines.append("   No active response available.")
     return "\n".join(lines)
@@ -243,14 +252,14 @@ def _send_command(options: ControlOptions, home: Path) -> int:
         if options.restart:
             return _fail(options, 45, "** Agent not specified.")
         return _fail(options, 0, "** Invalid argument combination.", with_help=True)
-    command, doing, number = (
-        ("restart_agent", f"Restarting agent: {'(all)' if target == 'all' else target}", 46)
+    order, doing, number = (
+        (RestartAgents(id=target), f"Restarting agent: {'(all)' if target == 'all' else target}", 46)
         if options.restart
-        else ("scan_agent", _scan_words(target), 44)
+        else (ScanAgents(id=target), _scan_words(target), 44)
     )
-    outcome = exchange(home, command, {"id": target}, timeout_s=60.0)
+    outcome = ask(home, order, timeout_s=60.0)
     print_worker_name(TOOL, home)
-    if target != "all" and outcome["missed"]:
+    if target != "all" and outcome.missed:
         what = "restart agent" if options.restart else "restart syscheck on agent"
         return _fail(options, number, f"** Unable to {what}: {target}")
     return _succeed(options, f"Wazuh agent_control: {doing}", outcome)
@@ -268,12 +277,11 @@ def _respond(options: ControlOptions, home: Path, target: str) -> int:
     if not target or not options.response:
         return _fail(options, 0, "** Invalid argument combination.", with_help=True)
     try:
-        wanted = {"id": target, "ip": options.block, "response": options.response}
-        outcome = exchange(home, "respond", wanted, timeout_s=60.0)
+        outcome = ask(home, BlockAddress(options.response, options.block, id=target), timeout_s=60.0)
         print_worker_name(TOOL, home)
     except Refused as error:
         return _fail(options, 47, f"** {error.message}")
-    if target != "all" and outcome["missed"]:
+    if target != "all" and outcome.missed:
         return _fail(options, 47, f"** Unable to run active response on agent: {target}")
     where = "(all)" if target == "all" else target
     return _succeed(
@@ -281,13 +289,13 @@ def _respond(options: ControlOptions, home: Path, target: str) -> int:
     )
 
 
-def _succeed(options: ControlOptions, text: str, outcome: Mapping[str, Any]) -> int:
+def _succeed(options: ControlOptions, text: str, outcome: OrderOutcome) -> int:
     if options.json:
         print(json.dumps({"error": 0, "data": text.split(": ", 1)[1]}, separators=(",", ":")), end="")
     else:
         print(f"\n{text}")
-    if outcome["missed"]:
-        print(f"Not reached: {', '.join(outcome['missed'])}", file=sys.stderr)
+    if outcome.missed:
+        print(f"Not reached: {', '.join(outcome.missed)}", file=sys.stderr)
     return 0
 
 

@@ -10,12 +10,25 @@ import argparse
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
 from garrison.cli.stock_tool import print_worker_name
-from garrison.cluster.control.client import NotRunning, exchange, find_home
+from garrison.cluster.control.client import NotRunning, ask, find_home
+from garrison.cluster.questions.groups import (
+    AddGroup,
+    AssignGroup,
+    ListGroupAgents,
+    ListGroupFiles,
+    ListGroups,
+    ListLeftOutFiles,
+    ListMemberships,
+    RemoveGroup,
+    ShowGroupSync,
+    ShowMembership,
+    UnassignGroup,
+)
 from garrison.ground.errors import Refused
 from garrison.ground.log import printable
+from garrison.ground.questions import A, Question
 
 USAGE = """
 Usage: {name} [-q] ACTION
@@ -99,27 +112,27 @@ def _run(options: argparse.Namespace, home: Path) -> str:
 
 
 def _groups(home: Path) -> str:
-    groups = exchange(home, "groups")
-    lines = [f"Groups ({len(groups)}):", *(f"  {group['name']} ({group['count']})" for group in groups)]
-    unassigned = sum(not row["groups"] for row in exchange(home, "group_members"))
+    groups = ask(home, ListGroups())
+    lines = [f"Groups ({len(groups)}):", *(f"  {group.name} ({group.count})" for group in groups)]
+    unassigned = sum(not row.groups for row in ask(home, ListMemberships()))
     return "\n".join([*lines, f"Unassigned agents: {unassigned}."])
 
 
 def _agents(home: Path, group: str) -> str:
-    agents = exchange(home, "group_agents", {"group": group})
+    agents = ask(home, ListGroupAgents(group))
     if not agents:
         return f"No agents found in group '{group}'."
-    rows = [f"  ID: {agent['id']}  Name: {agent['name']}." for agent in agents]
+    rows = [f"  ID: {agent.id}  Name: {agent.name}." for agent in agents]
     return "\n".join([f"{len(agents)} agent(s) in group '{group}':", *rows])
 
 
 def _files(home: Path, group: str) -> str:
-    files = exchange(home, "group_files", {"group": group})
-    width = max((len(file["name"]) for file in files), default=0) + 2
-    rows = [f"  {file['name'].ljust(width)}[{file['md5']}]" for file in files]
+    files = ask(home, ListGroupFiles(group))
+    width = max((len(file.name) for file in files), default=0) + 2
+    rows = [f"  {file.name.ljust(width)}[{file.md5}]" for file in files]
     excluded = [
-        f"  {printable(file['name'], 200)}: {printable(file['why'], 200)}"
-        for file in exchange(home, "group_left_out", {"group": group})
+        f"  {printable(file.name, 200)}: {printable(file.why, 200)}"
+        for file in ask(home, ListLeftOutFiles(group))
     ]
     if excluded:
         excluded.insert(0, f"{len(excluded)} files that agents do not receive:")
@@ -127,13 +140,13 @@ def _files(home: Path, group: str) -> str:
 
 
 def _show_group(home: Path, agent: str) -> str:
-    found = exchange(home, "agent_groups", {"id": agent})
-    groups = ", ".join(found["groups"]) or "Null"
-    return f"The agent '{found['name']}' with ID '{agent}' belongs to groups: {groups}."
+    found = ask(home, ShowMembership(agent))
+    groups = ", ".join(found.groups) or "Null"
+    return f"The agent '{found.name}' with ID '{agent}' belongs to groups: {groups}."
 
 
 def _show_sync(home: Path, agent: str) -> str:
-    synced = exchange(home, "group_synced", {"id": agent})["synced"]
+    synced = ask(home, ShowGroupSync(agent)).synced
     return f"Agent '{agent}' is {'' if synced else 'not '}synchronized. "
 
 
@@ -143,11 +156,11 @@ def _add(options: argparse.Namespace, home: Path, agent: str | None, group: str 
     if agent is None:
         if not _confirmed(options, f"Do you want to create the group '{group}'?"):
             return "Cancelled."
-        _change(home, "add_group", {"group": group})
+        _change(home, AddGroup(group))
         return f"Group '{group}' created."
     if not _confirmed(options, f"Do you want to add the group '{group}' to the agent '{agent}'?"):
         return "Cancelled."
-    _change(home, "assign_group", {"id": agent, "group": group, "replace": bool(options.force)})
+    _change(home, AssignGroup(agent, group, options.force))
     return f"Group '{group}' added to agent '{agent}'."
 
 
@@ -157,7 +170,7 @@ def _remove(options: argparse.Namespace, home: Path, agent: str | None, group: s
     if agent is None:
         if not _confirmed(options, f"Do you want to remove the '{group}' group?"):
             return "Cancelled."
-        _change(home, "remove_group", {"group": group})
+        _change(home, RemoveGroup(group or ""))
         return f"Group {group} removed."
     question = (
         f"Do you want to delete the group '{group}' of agent '{agent}'?"
@@ -166,13 +179,13 @@ def _remove(options: argparse.Namespace, home: Path, agent: str | None, group: s
     )
     if not _confirmed(options, question):
         return "Cancelled."
-    removed = _change(home, "unassign_group", {"id": agent, "group": group})["removed"]
+    removed = _change(home, UnassignGroup(agent, group)).removed
     return "\n".join(f"Agent '{agent}' removed from {name}." for name in removed)
 
 
-def _change(home: Path, command: str, given: dict[str, Any]) -> Any:
+def _change(home: Path, question: Question[A]) -> A:
     """Send a command that changes something; return the node's answer. A worker's name is printed."""
-    answer = exchange(home, command, given)
+    answer = ask(home, question)
     print_worker_name("agent_groups", home)
     return answer
 

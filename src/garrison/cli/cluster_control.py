@@ -11,10 +11,11 @@ import gc
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
 from garrison.cli.cluster import tables as cluster_tables
-from garrison.cluster.control.client import NotRunning, exchange, find_home
+from garrison.cluster.control.client import NotRunning, ask, find_home
+from garrison.cluster.questions.agents import ListAgents
+from garrison.cluster.questions.nodes import ListNodes, ShowHealth, ShowRole
 from garrison.ground.errors import GarrisonError, Refused
 
 AGENT_STATUSES = ("active", "pending", "never_connected", "disconnected")
@@ -81,7 +82,7 @@ def _answer(parser: argparse.ArgumentParser, options: argparse.Namespace, home: 
         return None
     if not (options.list_nodes or options.list_agents or options.health):
         return parser.format_help().rstrip("\n")
-    if not exchange(home, "role")["cluster_enabled"]:
+    if not ask(home, ShowRole()).cluster_enabled:
         raise NotRunning("the cluster is disabled in this node's configuration")
     return _ask_and_render(options, home)
 
@@ -89,14 +90,13 @@ def _answer(parser: argparse.ArgumentParser, options: argparse.Namespace, home: 
 def _ask_and_render(options: argparse.Namespace, home: Path) -> str:
     nodes: list[str] = options.filter_node
     if options.list_nodes:
-        return cluster_tables.node_table(exchange(home, "nodes", {"names": nodes}))
+        return cluster_tables.node_table(ask(home, ListNodes(nodes)))
     if options.list_agents:
         wrong = [word for word in options.filter_agent_status if word not in AGENT_STATUSES]
         if wrong:
             raise Refused(f"'{wrong[0]}' is not a status. Statuses are: {', '.join(AGENT_STATUSES)}", 1729)
-        wanted: dict[str, Any] = {"nodes": nodes, "statuses": options.filter_agent_status}
-        return cluster_tables.agent_table(exchange(home, "agents", wanted))
-    health = exchange(home, "health", {"nodes": nodes})
+        return cluster_tables.agent_table(ask(home, ListAgents(nodes, options.filter_agent_status)))
+    health = ask(home, ShowHealth(nodes))
     if str(options.health).lower() == "more":
         return cluster_tables.health_full(health)
     return cluster_tables.health_brief(health)

@@ -20,7 +20,8 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from garrison.cluster.control.client import NotRunning, exchange, find_home
+from garrison.cluster.control.client import NotRunning, ask, find_home
+from garrison.cluster.questions.nodes import ReloadNode, ShowOwnStatus
 from garrison.config.load import load_agent, load_kind, load_manager
 from garrison.ground import version
 from garrison.ground.errors import ConfigError, Refused, StoreError
@@ -223,20 +224,20 @@ def reload(service: Service, as_json: bool) -> int:
         _print_json(as_json, [{"daemon": part, "status": "running"} for part in service.parts])
         return 0
     try:
-        outcome = exchange(service.home, "reload", timeout_s=60.0)
+        outcome = ask(service.home, ReloadNode(), timeout_s=60.0)
     except (Refused, NotRunning) as error:
         print_line(f"Reload failed: {error}")
         return 1
-    for fault in outcome.get("faults", []):
-        print_line(str(fault))
-    if outcome.get("faults"):
+    for fault in outcome.faults:
+        print_line(fault)
+    if outcome.faults:
         print_line("Not reloaded: the ruleset has errors; the previous one stays in use")
     else:
-        print_line(f"Reloaded: {', '.join(outcome['reloaded']) or 'nothing had changed'}")
-    if outcome["needs_restart"]:
-        print_line(f"Takes effect with the next restart: {', '.join(outcome['needs_restart'])}")
+        print_line(f"Reloaded: {', '.join(outcome.reloaded) or 'nothing had changed'}")
+    if outcome.needs_restart:
+        print_line(f"Takes effect with the next restart: {', '.join(outcome.needs_restart)}")
     _print_json(as_json, [{"daemon": part, "status": "running"} for part in service.parts])
-    return 1 if outcome.get("faults") else 0
+    return 1 if outcome.faults else 0
 
 
 def status(service: Service, as_json: bool) -> int:
@@ -244,7 +245,7 @@ def status(service: Service, as_json: bool) -> int:
     runs = dict.fromkeys(service.parts, running_pid(service) is not None)
     if service.kind == "node" and any(runs.values()):
         with contextlib.suppress(NotRunning, Refused):
-            runs = {row["name"]: row["running"] for row in exchange(service.home, "status")["parts"]}
+            runs = {row.name: row.running for row in ask(service.home, ShowOwnStatus()).parts}
     for part, is_running in runs.items():
         if not as_json:
             print(f"{part} is running..." if is_running else f"{part} not running...")
@@ -342,10 +343,10 @@ def _wait_ready(
                 return True
         else:
             with contextlib.suppress(NotRunning, Refused):
-                status = exchange(service.home, "status", timeout_s=5.0)
-                if status["ready"]:
+                status = ask(service.home, ShowOwnStatus(), timeout_s=5.0)
+                if status.ready:
                     return True
-                if text := missing_members_text(status["awaits"], time.time() - began):
+                if text := missing_members_text(status.awaits, time.time() - began):
                     print_line(text)
                     return True
         time.sleep(0.05)

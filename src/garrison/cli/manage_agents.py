@@ -12,12 +12,13 @@ import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from garrison.cli.stock_tool import print_log_line, print_worker_name, refuse_on_worker
-from garrison.cluster.control.client import NotRunning, exchange, find_home
+from garrison.cluster.control.client import NotRunning, ask, find_home
+from garrison.cluster.questions.agents import AddAgent, ListAgents, RemoveAgent, ReplaceAfter, ShowKeyLine
 from garrison.ground import version
 from garrison.ground.errors import Refused
+from garrison.ground.questions import A, Question
 
 TOOL = "manage_agents"
 
@@ -137,26 +138,24 @@ def _run(options: ManageOptions, home: Path) -> int:
     return _menu(options, home)
 
 
-def _change(home: Path, command: str, given: dict[str, Any]) -> Any:
+def _change(home: Path, question: Question[A]) -> A:
     """Send a command that changes something; return the node's answer. A worker's name is printed."""
-    answer = exchange(home, command, given)
+    answer = ask(home, question)
     print_worker_name(TOOL, home)
     return answer
 
 
 def _list_text(home: Path) -> str:
-    agents = [
-        agent for agent in exchange(home, "agents", {"nodes": [], "statuses": []}) if agent["id"] != "000"
-    ]
+    agents = [agent for agent in ask(home, ListAgents()) if agent.id != "000"]
     if not agents:
         return "\n** No agent available. You need to add one first.\n"
-    rows = [f"   ID: {agent['id']}, Name: {agent['name']}, IP: {agent['ip']}\n" for agent in agents]
+    rows = [f"   ID: {agent.id}, Name: {agent.name}, IP: {agent.ip}\n" for agent in agents]
     return "\nAvailable agents: \n" + "".join(rows)
 
 
 def _extract(options: ManageOptions, home: Path) -> int:
     try:
-        line = exchange(home, "agent_line", {"id": options.extract.zfill(3)})["line"]
+        line = ask(home, ShowKeyLine(options.extract.zfill(3))).line
     except Refused:
         text = f"Invalid ID '{options.extract}' given. ID is not present."
         print(_json_error(70, text) if options.json else f"** {text}")
@@ -176,13 +175,9 @@ def _add(options: ManageOptions, home: Path) -> int:
             "\n- Adding a new agent (use '\\q' to return to the main menu).\n  Please provide the following:"
         )
     name = options.name or input("   * A name for the new agent: ")
-    force: dict[str, Any] = {}
-    if options.registered_s is not None:
-        force["after_registration_time_s"] = options.registered_s
-    if options.disconnected_s is not None:
-        force["disconnected_time_s"] = options.disconnected_s
+    force = ReplaceAfter(options.disconnected_s, options.registered_s)
     try:
-        added = _change(home, "add_agent", {"name": name, "ip": options.ip, "force": force or None})
+        added = _change(home, AddAgent(name, options.ip, force=None if force == ReplaceAfter() else force))
     except Refused as error:
         print(
             _json_error(_JSON_NUMBERS.get(error.code, 76), error.message)
@@ -193,13 +188,13 @@ def _add(options: ManageOptions, home: Path) -> int:
     if options.json:
         print(
             json.dumps(
-                {"error": 0, "data": {"id": added["id"], "message": "Agent added"}}, separators=(",", ":")
+                {"error": 0, "data": {"id": added.id, "message": "Agent added"}}, separators=(",", ":")
             )
         )
         return 0
     print(
         "   * A name for the new agent:    * The IP Address of the new agent: Confirm adding it?(y/n): "
-        f"Agent added with ID {added['id']}."
+        f"Agent added with ID {added.id}."
     )
     print("\nmanage_agents: Exiting.")
     return 0
@@ -212,7 +207,7 @@ def _remove(options: ManageOptions, home: Path) -> int:
         print(_list_text(home))
         print(f"Provide the ID of the agent to be removed (or '\\q' to quit): {options.remove}")
     try:
-        _change(home, "remove_agent", {"id": identity})
+        _change(home, RemoveAgent(identity))
     except Refused:
         text = f"Invalid ID '{options.remove}' given. ID is not present"
         print(_json_error(78, text) if options.json else f"** {text}.")
@@ -240,8 +235,8 @@ def _bulk(options: ManageOptions, home: Path) -> int:
             print(f"** Syntax error at file {options.bulk}, line {number}: expected IP,NAME")
             return 1
         try:
-            added = _change(home, "add_agent", {"name": name.strip(), "ip": ip.strip(), "force": None})
-            print(f"Agent added with ID {added['id']}.")
+            added = _change(home, AddAgent(name.strip(), ip.strip()))
+            print(f"Agent added with ID {added.id}.")
         except Refused as error:
             print(f"** Line {number}: {error.message}")
             status = 1
@@ -280,8 +275,8 @@ def _add_asked(home: Path) -> None:
         print("Not Adding.")
         return
     try:
-        added = _change(home, "add_agent", {"name": name, "ip": ip, "force": None})
-        print(f"Agent added with ID {added['id']}.")
+        added = _change(home, AddAgent(name, ip))
+        print(f"Agent added with ID {added.id}.")
     except Refused as error:
         print(f"** {error.message}")
 

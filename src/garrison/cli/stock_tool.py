@@ -14,7 +14,8 @@ import sys
 from datetime import datetime
 from pathlib import Path
 
-from garrison.cluster.control.client import exchange
+from garrison.cluster.control.client import ask
+from garrison.cluster.questions.nodes import ShowRole
 
 
 def print_log_line(tool: str, text: str, *, home: Path | None = None, level: str = "ERROR") -> None:
@@ -32,13 +33,13 @@ def print_log_line(tool: str, text: str, *, home: Path | None = None, level: str
 
 def refuse_on_worker(tool: str, home: Path) -> bool:
     """Return True on a worker of a single master, after printing the refusal with the master's address."""
-    role = exchange(home, "role")
-    if role["type"] != "worker" or role["candidates"] > 1:
+    role = ask(home, ShowRole())
+    if role.type != "worker" or role.candidates > 1:
         return False
     print_log_line(
         tool,
         f"Wazuh is running in cluster mode: {tool} is not available in worker nodes. "
-        f"Please, try again in the master node: {role['master_address']}.",
+        f"Please, try again in the master node: {role.master_address}.",
         home=home,
     )
     return True
@@ -46,7 +47,7 @@ def refuse_on_worker(tool: str, home: Path) -> bool:
 
 def print_worker_name(tool: str, home: Path) -> None:
     """After a change, print this node's name to standard error if it is a worker."""
-    role = exchange(home, "role")
-    if role["type"] == "worker":
-        text = f"Node '{role['node']}' carried this out; the master is at {role['master_address']}."
+    role = ask(home, ShowRole())
+    if role.type == "worker":
+        text = f"Node '{role.node}' carried this out; the master is at {role.master_address}."
         print_log_line(tool, text, level="INFO")

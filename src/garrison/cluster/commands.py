@@ -1,18 +1,16 @@
-"""The dependencies of all commands, and the way in which other nodes call a command.
+"""The dependencies of all commands.
 
-Each command takes checked arguments and returns plain values. `Refused` carries the number and text that operators know.
+A command answers a question of `garrison.cluster.questions`. `Refused` carries the number and text that operators know.
 """
 
 from __future__ import annotations
 
-import json
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Any
 
 from garrison.cluster.control.agents_serve import ConnectedAgents
-from garrison.cluster.control.server import Command
 from garrison.cluster.drain.store import DrainMarks
+from garrison.cluster.questions.nodes import OwnStatus, ReloadOutcome
 from garrison.cluster.status.known_nodes_store import KnownNodes
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
@@ -46,8 +44,8 @@ class CommandDependencies:
     members: Callable[[], tuple[str, ...]]
     """Returns the current addresses of the engine's members."""
     agents: ConnectedAgents | None
-    reload: Callable[[], Awaitable[dict[str, Any]]]
-    status: Callable[[], dict[str, Any]]
+    reload: Callable[[], Awaitable[ReloadOutcome]]
+    status: Callable[[], OwnStatus]
     end: Callable[[], None]
 
     def agent(self, identity: str) -> Agent:
@@ -56,23 +54,3 @@ class CommandDependencies:
         if agent is None:
             raise Refused("Agent does not exist", 1701)
         return agent
-
-
-def as_call(command: Command) -> Callable[[bytes], Awaitable[bytes]]:
-    """Return the command as other nodes call it: with a JSON object as question and JSON as answer."""
-
-    async def answer(data: bytes) -> bytes:
-        return json.dumps(await command(decode_object(data))).encode()
-
-    return answer
-
-
-def decode_object(data: bytes) -> dict[str, Any]:
-    """Return the arguments in another node's question; `Refused` for anything but a JSON object."""
-    try:
-        given = json.loads(data)
-    except (ValueError, RecursionError) as error:
-        raise Refused("the question is not JSON", 1000) from error
-    if not isinstance(given, dict):
-        raise Refused("the question is not an object", 1000)
-    return given

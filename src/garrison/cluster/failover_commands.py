@@ -7,20 +7,29 @@ Operators need this answer while a node is down. Each part therefore has its own
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Mapping
-from typing import Any
+from collections.abc import Awaitable
 
-from garrison.cluster.balance.commands import BalanceCommands
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.control.arguments import Arguments
-from garrison.cluster.control.server import Command
-from garrison.cluster.drain.commands import DrainCommands
-from garrison.cluster.drain.store import DrainMark
-from garrison.cluster.journal.changes import NODE_KINDS
-from garrison.cluster.journal.commands import JournalCommands
-from garrison.cluster.leadership_commands import LeadershipCommands
+from garrison.cluster.journal.changes import NODE_KINDS, JournalEntry
+from garrison.cluster.questions.failover import (
+    BalanceReport,
+    FailoverReport,
+    ListedDrain,
+    ListTerms,
+    LoadShare,
+    PlannedMove,
+    Rebalance,
+    RebalancePreview,
+    RebalanceProgress,
+    ShowFailover,
+    ShowOwnDrain,
+    ShowRebalance,
+)
+from garrison.cluster.questions.status import ListChanges
+from garrison.fabric.dispatcher import handler
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, Refused
+from garrison.ground.questions import A
 
 PART_WITHIN_S = 3.0
 """Halved, a slow part is missing in the answer; doubled, the answer comes later while a node is down."""
@@ -32,74 +41,40 @@ MAX_EVENTS = 200
 class FailoverCommands:
     """Combines the answers of the commands for leadership, drains, balance and the journal."""
 
-    def __init__(
-        self,
-        deps: CommandDependencies,
-        leadership: LeadershipCommands,
-        drains: DrainCommands,
-        balance: BalanceCommands,
-        journal: JournalCommands,
-        clock: Clock,
-    ) -> None:
+    def __init__(self, deps: CommandDependencies, clock: Clock) -> None:
         self._deps = deps
-        self._leadership = leadership
-        self._drains = drains
-        self._balance = balance
-        self._journal = journal
+        self._run = deps.dispatcher.run
         self._clock = clock
 
-    def table(self) -> Mapping[str, Command]:
-        """Return the commands for tools on this host, by name."""
-        return {"failover": self.failover}
-
-    def serve_nodes(self) -> None:
-        """Register nothing: other nodes call none of these commands."""
-
-    async def failover(self, given: Arguments) -> Any:
-        """Return all parts that are known."""
-        asked = {
-            "terms": self._leadership.terms({}),
-            "drains": self._drained(),
-            "balance": self._spread(),
-            "events": self._events(),
-        }
+    @handler
+    async def _failover(self, asked: ShowFailover) -> FailoverReport:
         unknown: dict[str, str] = {}
-        found = await asyncio.gather(*(_within(name, part, unknown) for name, part in asked.items()))
-        return {
-            "at": self._clock.now().timestamp(),
-            "master": self._deps.lease.holder(),
-            **dict(zip(asked, found, strict=True)),
-            "unknown": unknown,
-        }
+        parts = await asyncio.gather(
+            _within("terms", self._run(ListTerms()), unknown),
+            _within("drains", self._drained(), unknown),
+            _within("balance", self._spread(), unknown),
+            _within("events", self._events(), unknown),
+        )
+        return FailoverReport(self._clock.now().timestamp(), self._deps.lease.holder(), *parts, unknown)
 
-    async def _drained(self) -> list[dict[str, Any]]:
+    async def _drained(self) -> list[ListedDrain]:
         marks = sorted(self._deps.drains.all().items())
-        progress = await asyncio.gather(*(self._progress(node) for node, _ in marks))
-        return [drain_row(node, mark, found) for (node, mark), found in zip(marks, progress, strict=True)]
+        live = [node for node, _ in marks if self._deps.presence.is_live(node)]
+        progress, _ = await self._deps.dispatcher.ask_all(live, ShowOwnDrain())
+        return [ListedDrain(node, mark.at, mark.forced, progress.get(node)) for node, mark in marks]
 
-    async def _progress(self, node: str) -> Any:
-        """Return the progress of a drain; None when the node does not answer."""
-        if not self._deps.presence.is_live(node):
-            return None
-        try:
-            return await self._drains.progress({"node": node})
-        except (FabricError, Refused):
-            return None
-
-    async def _spread(self) -> dict[str, Any]:
+    async def _spread(self) -> BalanceReport:
         if self._deps.lease.holder() is None:
             raise Refused("the cluster has no master now", 3023)
-        plan, progress = await asyncio.gather(
-            self._balance.rebalance({"dry_run": True}), self._balance.progress({})
-        )
+        plan, progress = await asyncio.gather(self._run(Rebalance(dry_run=True)), self._run(ShowRebalance()))
         return balance_of(plan, progress)
 
-    async def _events(self) -> list[dict[str, Any]]:
-        found = await self._journal.journal({})
-        return [each for each in found if each["kind"] in NODE_KINDS][:MAX_EVENTS]
+    async def _events(self) -> list[JournalEntry]:
+        found = await self._run(ListChanges())
+        return [each for each in found if each.kind in NODE_KINDS][:MAX_EVENTS]
 
 
-async def _within(name: str, part: Awaitable[Any], unknown: dict[str, str]) -> Any:
+async def _within(name: str, part: Awaitable[A], unknown: dict[str, str]) -> A | None:
     """Return the answer of the part. After an error or a timeout, return None and put the reason into `unknown`."""
     try:
         async with asyncio.timeout(PART_WITHIN_S):
@@ -111,22 +86,14 @@ async def _within(name: str, part: Awaitable[Any], unknown: dict[str, str]) -> A
     return None
 
 
-def drain_row(node: str, mark: DrainMark, progress: Mapping[str, Any] | None) -> dict[str, Any]:
-    """Return one drained node. `progress` is its answer to `drain_progress`, or None."""
-    return {"node": node, "at": mark.at, "forced": mark.forced, "progress": progress}
-
-
-def balance_of(plan: Mapping[str, Any], progress: Mapping[str, Any]) -> dict[str, Any]:
+def balance_of(plan: RebalancePreview, progress: RebalanceProgress) -> BalanceReport:
     """Return the load of each node, and the number of agents that it should give away."""
-    return {
-        "is_on": plan["automatic"],
-        "tolerance_percent": plan["tolerance_percent"],
-        "is_balanced": plan["balanced"],
-        "why_not": plan["why_not"],
-        "shares": {
-            node["name"]: {name: node[name] for name in ("agents", "events_per_s", "load")}
-            for node in plan["nodes"]
-        },
-        "plan": [{"from": node["name"], "count": node["gives"]} for node in plan["nodes"] if node["gives"]],
-        "progress": dict(progress),
-    }
+    return BalanceReport(
+        is_on=plan.automatic,
+        tolerance_percent=plan.tolerance_percent,
+        is_balanced=plan.balanced,
+        why_not=plan.why_not,
+        shares={node.name: LoadShare(node.agents, node.events_per_s, node.load) for node in plan.nodes},
+        plan=[PlannedMove(node.name, node.gives) for node in plan.nodes if node.gives],
+        progress=progress,
+    )

@@ -2,21 +2,31 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Sequence
 
 from garrison.cluster import answers, roles
-from garrison.cluster.commands import CommandDependencies, as_call
-from garrison.cluster.control import arguments
-from garrison.cluster.control.arguments import Arguments
-from garrison.cluster.control.server import Command
+from garrison.cluster.balance.proxy_conf import BalancedNode
+from garrison.cluster.commands import CommandDependencies
+from garrison.cluster.questions.nodes import (
+    FileHealth,
+    HealthReport,
+    ListBalancedNodes,
+    ListedNode,
+    ListNodes,
+    NodeRole,
+    OwnStatus,
+    ReloadNode,
+    ReloadOutcome,
+    ShowFileHealth,
+    ShowHealth,
+    ShowOwnStatus,
+    ShowRole,
+    StopNode,
+)
+from garrison.fabric.dispatcher import handler
 from garrison.fabric.presence_store import NodeInfo
-from garrison.ground.errors import FabricError, PeerError, Refused
-
-ANSWER_WITHIN_S = 5.0
-"""Time for a node's answer about its health. Halved, a busy node is shown without its health; doubled, one node that
-does not answer delays the whole report for longer."""
+from garrison.ground.errors import Refused
+from garrison.ground.questions import Acknowledged
 
 
 class NodeCommands:
@@ -25,58 +35,40 @@ class NodeCommands:
     def __init__(self, deps: CommandDependencies) -> None:
         self._deps = deps
 
-    def table(self) -> Mapping[str, Command]:
-        """Return the commands for tools on this host, by name."""
-        return {
-            "role": self.role,
-            "status": self.status,
-            "stop": self.stop,
-            "reload": self.reload,
-            "nodes": self.nodes,
-            "balanced_nodes": self.balanced_nodes,
-            "health": self.health,
-        }
-
-    def serve_nodes(self) -> None:
-        """Register the commands that other nodes may call."""
-        self._deps.link.serve("own_health", as_call(self._own_health))
-
-    async def role(self, given: Arguments) -> Any:
-        """Return this node's name and type, and the address of the master."""
+    @handler
+    async def _role(self, asked: ShowRole) -> NodeRole:
         deps = self._deps
         holder = deps.lease.holder()
         name = deps.link.node_name
         is_cluster = deps.config.cluster.present and not deps.config.cluster.disabled
-        return {
-            "node": name,
-            "type": roles.effective_type(name, holder) if is_cluster else "master",
-            "master_address": roles.master_address(deps.presence.nodes(), holder, deps.members()),
-            "candidates": len(deps.members()) if is_cluster else 1,
-            "cluster_enabled": is_cluster,
-        }
+        return NodeRole(
+            node=name,
+            type=roles.effective_type(name, holder) if is_cluster else "master",
+            master_address=roles.master_address(deps.presence.nodes(), holder, deps.members()),
+            candidates=len(deps.members()) if is_cluster else 1,
+            cluster_enabled=is_cluster,
+        )
 
-    async def status(self, given: Arguments) -> Any:
-        """Return the status of each part of this node."""
+    @handler
+    async def _status(self, asked: ShowOwnStatus) -> OwnStatus:
         return self._deps.status()
 
-    async def stop(self, given: Arguments) -> Any:
-        """Begin to stop this node."""
+    @handler
+    async def _stop(self, asked: StopNode) -> Acknowledged:
         self._deps.end()
-        return {}
+        return Acknowledged()
 
-    async def reload(self, given: Arguments) -> Any:
-        """Apply the changed configuration; the answer names the sections that need a restart."""
+    @handler
+    async def _reload(self, asked: ReloadNode) -> ReloadOutcome:
         return await self._deps.reload()
 
-    async def nodes(self, given: Arguments) -> Any:
-        """Return one row for each live node, or for each of `names`."""
+    @handler
+    async def _nodes(self, asked: ListNodes) -> Sequence[ListedNode]:
         holder = self._deps.lease.holder()
-        return [
-            answers.node_row(each, holder) for each in live_nodes(self._deps, arguments.names(given, "names"))
-        ]
+        return [answers.node_row(each, holder) for each in live_nodes(self._deps, asked.names)]
 
-    async def balanced_nodes(self, given: Arguments) -> Any:
-        """Return the nodes for a load balancer: workers first, nodes that are down last."""
+    @handler
+    async def _balanced_nodes(self, asked: ListBalancedNodes) -> Sequence[BalancedNode]:
         drained = self._deps.drains.all()
         return [
             *(
@@ -86,32 +78,23 @@ class NodeCommands:
             *(answers.balanced_node(node, drained, None) for node in self._deps.known_nodes.absent()),
         ]
 
-    async def health(self, given: Arguments) -> Any:
-        """Return the health of all live nodes, or of `nodes`."""
-        node_infos = live_nodes(self._deps, arguments.names(given, "nodes"))
-        holder = self._deps.lease.holder()
-        reports = await asyncio.gather(*(self._health_of(node_info) for node_info in node_infos))
-        for node_info, report in zip(node_infos, reports, strict=True):
-            report["type"] = roles.effective_type(node_info.name, holder)
-        return {"cluster": self._deps.config.cluster.name, "nodes": list(reports)}
-
-    async def _health_of(self, node_info: NodeInfo) -> dict[str, Any]:
+    @handler
+    async def _health(self, asked: ShowHealth) -> HealthReport:
         deps = self._deps
-        if node_info.name == deps.link.node_name:
-            return await self._own_health({})
-        try:
-            answer = await deps.link.call(node_info.name, "own_health", b"{}", ANSWER_WITHIN_S)
-            return answers.health_of(node_info, answer, deps.status_table.live_on(node_info.name))
-        except (FabricError, Refused, PeerError):
-            return answers.unanswered_health(node_info)
+        nodes, holder = live_nodes(deps, asked.nodes), deps.lease.holder()
+        files, _ = await deps.dispatcher.ask_all((node.name for node in nodes), ShowFileHealth())
+        reports = [
+            answers.health_of(node, holder, files.get(node.name), deps.status_table.live_on(node.name))
+            for node in nodes
+        ]
+        return HealthReport(deps.config.cluster.name, reports)
 
-    async def _own_health(self, given: Arguments) -> dict[str, Any]:
-        deps = self._deps
-        active = deps.status_table.live_on(deps.link.node_name)
-        return answers.own_health(deps.presence.node_info(), deps.shared.report, active)
+    @handler
+    async def _own_health(self, asked: ShowFileHealth) -> FileHealth:
+        return answers.file_health(self._deps.shared.report)
 
 
-def live_nodes(deps: CommandDependencies, names: list[str]) -> list[NodeInfo]:
+def live_nodes(deps: CommandDependencies, names: Sequence[str]) -> list[NodeInfo]:
     """Return the live nodes with these names, or all of them, the master first; `Refused` for an unknown name."""
     node_infos = roles.in_listing_order(deps.presence.nodes(), deps.lease.holder())
     known = {node_info.name for node_info in node_infos}

@@ -13,7 +13,9 @@ import hashlib
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from typing import Annotated, NamedTuple
+
+from msgspec import Meta
 
 from garrison.config.xml import XmlElement, decode_xml
 
@@ -50,13 +52,12 @@ _NO_SECRETS = frozenset({"use_password", "ssl_manager_key"})
 """A flag and a path, which are no secrets in spite of their names."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Setting:
+class Setting(NamedTuple):
     """One value in a file. `path` names it, and `line` counts from 1."""
 
-    path: str
-    value: str
-    line: int
+    path: Annotated[str, Meta(max_length=MAX_PATH)]
+    value: Annotated[str, Meta(max_length=MAX_VALUE)]
+    line: Annotated[int, Meta(ge=0, lt=1 << 31)]
 
 
 def is_secret(path: str) -> bool:

@@ -113,7 +113,7 @@ def _commands(config: ManagerConfig) -> Any:
     return {"command": list(found.values())}
 
 
-_PARTS: dict[tuple[str, str], Callable[[ManagerConfig], Any]] = {
+_PARTS: dict[tuple[str, str], Callable[[ManagerConfig], dict[str, Any]]] = {
     ("com", "cluster"): _cluster,
     ("com", "internal"): _internal("execd"),
     ("com", "active-response"): lambda config: {"active-response": {"disabled": "no"}},
@@ -141,7 +141,7 @@ _PARTS: dict[tuple[str, str], Callable[[ManagerConfig], Any]] = {
 }
 
 
-def live_part(config: ManagerConfig, component: str, configuration: str) -> Any:
+def live_part(config: ManagerConfig, component: str, configuration: str) -> dict[str, Any]:
     """One part of the configuration. Raises `Refused` 1117 for a part that Garrison does not have."""
     part = _PARTS.get((component, configuration))
     if part is None:

@@ -146,7 +146,7 @@ class Dispatcher:
     async def run(self, question: Question[A], who: str = "?") -> A:
         """Return the answer to a command of the account `who`: the master's for `Via.MASTER`, else this node's."""
         if isinstance(question, SignedQuestion):
-            question = replace(question, asked_by=who)
+            question = replace(question, asked_by=who[:128])
         if TABLE[type(question)].via is Via.MASTER:
             return await self.ask_master(question)
         return await self.ask(self._link.node_name, question)

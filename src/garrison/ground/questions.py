@@ -11,7 +11,7 @@ releases work together. Most rows stand in `garrison.cluster.questions`. Source:
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from enum import Flag, auto
 from typing import Annotated, Any, Generic, NamedTuple, TypeVar, get_args
 
@@ -26,6 +26,7 @@ ANSWER_WITHIN_S = 5.0
 caller for longer."""
 
 A = TypeVar("A")
+A_co = TypeVar("A_co", covariant=True)
 T = TypeVar("T")
 Q = TypeVar("Q", bound="Question[Any]")
 
@@ -37,6 +38,11 @@ Document = dict[str, Any]
 def text_limit(max_length: int) -> Meta:
     """Return the limits of a text: at most so many characters, and no zero byte."""
     return Meta(max_length=max_length, pattern=r"\A[^\0]*\Z")
+
+
+Name = Annotated[str, text_limit(128)]
+"""The name of a node or an account."""
+PlainNames = Sequence[Annotated[str, Meta(pattern=r"\A[A-Za-z0-9_.-]{1,128}\Z")]]
 
 
 class Via(Flag):
@@ -54,14 +60,14 @@ class Via(Flag):
     """From a tool to its node, which passes it on to the master."""
 
 
-class Question(Struct, Generic[A], frozen=True):
-    """A question whose answer has the type `A`."""
+class Question(Struct, Generic[A_co], frozen=True):
+    """A question whose answer has the type in brackets."""
 
 
 class SignedQuestion(Question[A], frozen=True, kw_only=True):
     """A question whose handler needs the caller's account. The asked node overwrites any account that a tool sends."""
 
-    asked_by: Annotated[str, text_limit(128)] = "?"
+    asked_by: Name = "?"
 
 
 class Acknowledged(Struct, frozen=True):

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.control.server import Command
 from garrison.node.config_load import read_ruleset
 
 if TYPE_CHECKING:
@@ -21,13 +19,8 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 
-def make_api(
-    node: Node,
-    command_deps: CommandDependencies,
-    commands: Mapping[str, Command],
-    unnoted: Mapping[str, Command],
-) -> ApiPart | None:
-    """Return the API; None without `api.yaml`. `unnoted` are the commands that write nothing to the journal.
+def make_api(node: Node, command_deps: CommandDependencies) -> ApiPart | None:
+    """Return the API; None without `api.yaml`.
 
     A node with an issued identity serves no API, because it must not hold the key of the API's tokens.
     """
@@ -45,7 +38,6 @@ def make_api(
         return console_server(application, settings, node.node_name, node.clock, node.entropy)
 
     deps = ApiDependencies(
-        unnoted=unnoted,
         logtest=node.logtest,
         status=node.status.status,
         reload=node.config_reload.reload,
@@ -54,9 +46,9 @@ def make_api(
         restart=node.restart,
         waiting_bytes=lambda: node.analysis.outputs.pending_bytes,
         alert_counts=node.analysis.outputs.counts,
-        note=node.journal.note,
+        journal=node.journal,
         alerts=node.alert_search,
         stream=node.alert_stream,
         make_console=make_console,
     )
-    return ApiPart(command_deps, commands, deps, node.clock, node.entropy)
+    return ApiPart(command_deps, deps, node.clock, node.entropy)

@@ -16,9 +16,8 @@ from garrison.cluster.balance.load_serve import LoadReport
 from garrison.cluster.balance.serve import Balancer
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.control.delivery_client import Delivery
-from garrison.cluster.control.master_only import MasterOnly
 from garrison.cluster.control.master_proxy import MasterProxy
-from garrison.cluster.control.server import CommandSet, ControlServer, as_command
+from garrison.cluster.control.server import ControlServer
 from garrison.cluster.drain.serve import Draining
 from garrison.cluster.drain.store import DrainMarks
 from garrison.cluster.journal.commands import JournalCommands
@@ -166,9 +165,7 @@ class Node:
         lambda node: DrainMarks(node.link, node.clock, node.home.drain_mark)
     )
     master_proxy: LazyPart[MasterProxy | None] = LazyPart(
-        lambda node: (
-            MasterProxy(MasterOnly(node.link, node.lease, node.clock)) if node.is_restricted else None
-        )
+        lambda node: MasterProxy(node.dispatcher) if node.is_restricted else None
     )
     coordinator: LazyPart[AgentCoordinator] = LazyPart(cluster_data.make_coordinator)
     gateway: LazyPart[Gateway | None] = LazyPart(cluster_data.open_gateway)
@@ -261,14 +258,8 @@ class Node:
     def _serve_commands(self) -> None:
         """Offer the commands of all parts to tools, the API and other nodes."""
         deps = self.command_deps
-        owners = make_command_sets(self, deps)
-        self.dispatcher.add(*owners, self.history_copies)
-        command_sets = [each for each in owners if isinstance(each, CommandSet)]
-        unnoted = {name: command for each in command_sets for name, command in each.table().items()}
-        for name, kind in self.dispatcher.served(Via.SOCKET).items():
-            unnoted[name] = as_command(self.dispatcher, kind)
-        commands = self.journal.recording(unnoted)
-        self.control = ControlServer(self.home.control_socket, commands)
-        self.api: ApiPart | None = make_api(self, deps, commands, unnoted)
-        for command_set in command_sets:
-            command_set.serve_nodes()
+        self.dispatcher.add(*make_command_sets(self, deps), self.history_copies)
+        self.api: ApiPart | None = make_api(self, deps)
+        self.control = ControlServer(
+            self.home.control_socket, self.dispatcher.served(Via.SOCKET), self.journal.run
+        )

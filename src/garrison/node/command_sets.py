@@ -53,19 +53,16 @@ def command_dependencies(node: Node) -> CommandDependencies:
 def make_command_sets(node: Node, deps: CommandDependencies) -> tuple[object, ...]:
     """Return the commands of every topic."""
     clock, entropy = node.clock, node.entropy
-    leadership = LeadershipCommands(deps, clock)
-    drains = DrainCommands(deps, node.drains, node.draining, clock)
-    balance = BalanceCommands(deps, node.balancer, clock)
     first_groups = node.coordinator.first_groups
     return (
         NodeCommands(deps),
         AgentCommands(deps),
-        GroupCommands(deps, clock),
+        GroupCommands(deps),
         AgentOrderCommands(deps),
-        leadership,
-        drains,
-        balance,
-        FailoverCommands(deps, leadership, drains, balance, node.journal, clock),
+        LeadershipCommands(deps, clock),
+        DrainCommands(deps, node.drains, node.draining, clock),
+        BalanceCommands(deps, node.balancer),
+        FailoverCommands(deps, clock),
         FileCommands(deps),
         HistoryCommands(deps, node.status.history, clock),
         IdentityCommands(deps, node.restricted_nodes, node.cluster_keys, clock, entropy, first_groups),
@@ -74,7 +71,7 @@ def make_command_sets(node: Node, deps: CommandDependencies) -> tuple[object, ..
         node.journal,
         DriftCommands(deps, node.pushed, entropy, node.config_reload.unapplied),
         StatusCommands(deps, clock, node.status.report),
-        MemberCommands(deps, node.membership, clock),
+        MemberCommands(deps, node.membership),
         RecoveryCommands(
             deps,
             node.pushed,

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from garrison.agent.responses import decode_table
 from garrison.analysis.load import load_ruleset
 from garrison.analysis.source import Source
+from garrison.cluster.questions.nodes import ReloadOutcome
 from garrison.config.home import Home
 from garrison.config.load import Loaded, load_manager
 from garrison.config.model import ManagerConfig
@@ -51,8 +52,8 @@ class ConfigReload:
         """Return the sections that differ from the node's configuration at its start."""
         return [name for name in SECTIONS if getattr(config, name) != getattr(self._node.config, name)]
 
-    async def reload(self) -> dict[str, Any]:
-        """Apply the changed files; return the reloaded sections, those that need a restart, and faults of the ruleset."""
+    async def reload(self) -> ReloadOutcome:
+        """Apply the changed files."""
         node = self._node
         loaded = self._loaded = await asyncio.to_thread(load_manager, node.home)
         changed = self._changed(loaded.config)
@@ -62,11 +63,11 @@ class ConfigReload:
         if await node.outputs.use(loaded.config.outputs):
             reloaded.append("outputs")
         node.presence.change(config_digest=loaded.digest)
-        return {
-            "reloaded": reloaded,
-            "needs_restart": [name.rstrip("_") for name in changed if name not in RELOADED],
-            "faults": list(node.analysis.ruleset_reloader.faults),
-        }
+        return ReloadOutcome(
+            reloaded=reloaded,
+            needs_restart=[name.rstrip("_") for name in changed if name not in RELOADED],
+            faults=list(node.analysis.ruleset_reloader.faults),
+        )
 
     def _use_responses(self, config: ManagerConfig) -> list[str]:
         """Apply the active responses, even when the ruleset has faults; return the changed sections."""
@@ -84,8 +85,8 @@ class ConfigReload:
         outcome = await self.reload()
         if reloader.fault and not former:
             return reloader.fault
-        if outcome["needs_restart"]:
-            sections = ", ".join(f"<{SHOWN_NAMES.get(name, name)}>" for name in outcome["needs_restart"])
+        if outcome.needs_restart:
+            sections = ", ".join(f"<{SHOWN_NAMES.get(name, name)}>" for name in outcome.needs_restart)
             log.warning("The pushed configuration is loaded; a restart applies %s.", sections)
         return ""
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.balance.rate import Rate
+from garrison.cluster.questions.nodes import OwnStatus, PartStatus, ProcessStatus
 from garrison.cluster.status.commands import disk_space, engine_state
 from garrison.cluster.status.history import History, HistoryReading
 from garrison.cluster.status.report import NodeReport
@@ -85,56 +86,56 @@ class NodeStatus:
             at=node.clock.now().timestamp(),
             version=version.GARRISON,
             uptime_s=node.clock.monotonic() - self._started_at,
-            connected_agents=status["agents"],
-            events=status["events"],
-            alerts=status["alerts"],
+            connected_agents=status.agents,
+            events=status.events,
+            alerts=status.alerts,
             events_per_s=node.presence.node_info().events_per_s,
             alerts_per_s=self._alerts_per_s,
-            unfinished=status["unfinished"],
+            unfinished=status.unfinished,
             waiting_bytes=node.analysis.outputs.pending_bytes,
             logs_free=logs_free,
             logs_size=logs_size,
             engine_free=engine_free,
             engine_size=engine_size,
-            rules=status["rules"],
+            rules=status.rules,
             config_digest=node.presence.node_info().config_digest,
             engine=engine_state(node.link),
-            closed="; ".join(status["closed"]),
-            problems=tuple(status["problems"]),
-            alarms=tuple(status["alarms"]),
+            closed="; ".join(status.closed),
+            problems=tuple(status.problems),
+            alarms=tuple(status.alarms),
             open_enroll_port=node.config.auth.port if node.config.auth.is_open else 0,
         )
 
-    def status(self) -> dict[str, Any]:
+    def status(self) -> OwnStatus:
         """Return whether each part runs, the counters since the start, and the problems."""
         node, agents, analysis = self._node, self._node.agents, self._node.analysis
         alarms, processes = self._alarms(), self._process_rows()
-        return {
-            "node": node.node_name,
-            "version": version.GARRISON,
-            "ready": node.is_ready or bool(node.backup.fault),
-            "awaits": [] if node.registry.has_view or node.lease.holder() else node.membership.current(),
-            "engine": "connected" if node.link.is_connected() else "away",
-            "open": not self._closed(),
-            "closed": [reason.value for reason in self._closed()],
-            "parts": [{"name": name, "running": is_up} for name, is_up in self._running().items()],
-            "problems": [*alarms, *self._problems(processes)],
-            "alarms": alarms,
-            "agents": self._connected(),
-            "most_agents": agents.most_agents() if agents is not None else 0,
-            "waiting": agents.waiting() if agents is not None else 0,
-            "delayed": agents.delayed() if agents is not None else 0,
-            "events": analysis.pipeline.received,
-            "alerts": analysis.pipeline.alerts,
-            "unjudged": analysis.pipeline.unjudged,
-            "failed": analysis.pipeline.failed,
-            "unfinished": analysis.pipeline.unfinished,
-            "rules": analysis.ruleset_reloader.rules,
-            "responses": {"sent": node.responding.sent, "missed": node.responding.missed},
-            "forgotten": dict(analysis.ruleset_reloader.forgotten()),
-            "processes": processes,
-            "lost": self._lost_events() + self._killed.events,
-        }
+        return OwnStatus(
+            node=node.node_name,
+            version=version.GARRISON,
+            ready=node.is_ready or bool(node.backup.fault),
+            awaits=[] if node.registry.has_view or node.lease.holder() else node.membership.current(),
+            engine="connected" if node.link.is_connected() else "away",
+            open=not self._closed(),
+            closed=[reason.value for reason in self._closed()],
+            parts=[PartStatus(name, is_up) for name, is_up in self._running().items()],
+            problems=[*alarms, *self._problems(processes)],
+            alarms=alarms,
+            agents=self._connected(),
+            most_agents=agents.most_agents() if agents is not None else 0,
+            waiting=agents.waiting() if agents is not None else 0,
+            delayed=agents.delayed() if agents is not None else 0,
+            events=analysis.pipeline.received,
+            alerts=analysis.pipeline.alerts,
+            unjudged=analysis.pipeline.unjudged,
+            failed=analysis.pipeline.failed,
+            unfinished=analysis.pipeline.unfinished,
+            rules=analysis.ruleset_reloader.rules,
+            responses={"sent": node.responding.sent, "missed": node.responding.missed},
+            forgotten=dict(analysis.ruleset_reloader.forgotten()),
+            processes=processes,
+            lost=self._lost_events() + self._killed.events,
+        )
 
     def _running(self) -> dict[str, bool]:
         """Return whether each daemon of 4.x, as tools name them, has its counterpart running here."""
@@ -160,7 +161,7 @@ class NodeStatus:
         users = node.api.store.alarm() if node.api is not None else ""
         return [text for text in (node.registry.alarm(), node.shared.alarm(), users) if text]
 
-    def _problems(self, processes: list[dict[str, object]]) -> list[str]:
+    def _problems(self, processes: list[ProcessStatus]) -> list[str]:
         """Return all other problems, each as "fault: remedy"."""
         node = self._node
         waiting = node.agents.waiting() if node.agents is not None else 0
@@ -179,7 +180,7 @@ class NodeStatus:
             *node.shared.problems(),
             *node.outputs.problems(),
             *node.duties.problems(),
-            *(f"{row['name']} is being restarted" for row in processes if row["pid"] is None),
+            *(f"{row.name} is being restarted" for row in processes if row.pid is None),
             node.presence.refusal,
             *node.backup.problems(),
             *node.history.problems,
@@ -199,7 +200,7 @@ class NodeStatus:
             )
         return ""
 
-    def _process_rows(self) -> list[dict[str, object]]:
+    def _process_rows(self) -> list[ProcessStatus]:
         """Return one row for each child process."""
         rows = self._node.acceptor_pool.rows() if self._node.acceptor_pool is not None else []
         process = self._node.analysis.process

@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 
 from garrison.api.backend.reach_client import reach
+from garrison.ground.questions import plain
 from tests.support.played import played
 
 
@@ -13,7 +14,7 @@ async def test_the_state_of_each_port() -> None:
     with socket.create_server(("127.0.0.1", 0)) as open_one, socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         ports = open_one.getsockname()[1], closed.getsockname()[1]
-        found = await reach("127.0.0.1", ports)
+        found = plain(await reach("127.0.0.1", ports))
     assert found == {
         "addresses": ["127.0.0.1"],
         "ports": {str(ports[0]): "open", str(ports[1]): "refused"},
@@ -23,4 +24,4 @@ async def test_the_state_of_each_port() -> None:
 @played
 async def test_names_that_stand_for_nothing() -> None:
     for name in ("no.such.name.invalid", "a" * 300, "..", ""):
-        assert (await reach(name, ())).get("ports") == {}
+        assert (await reach(name, ())).ports == {}

@@ -13,6 +13,7 @@ from cryptography.x509.oid import NameOID
 from garrison.api.backend.trust_client import enrollment_trust, refusal
 from garrison.config.model import AuthConfig
 from garrison.enrollment.tls_store import ensure_certificate, make_certificate
+from garrison.ground.questions import plain
 
 NOW = datetime.now(UTC)
 
@@ -20,7 +21,7 @@ NOW = datetime.now(UTC)
 def test_the_certificate_that_a_node_makes_names_it(tmp_path: Path) -> None:
     names = ("192.0.2.1", "mgr-a", "mgr-a", "not a name", "")
     pair = ensure_certificate(tmp_path, AuthConfig(), NOW, names)
-    found = enrollment_trust(*pair, ["192.0.2.1", "MGR-A", "192.0.2.2", "siem.example.org"])
+    found = plain(enrollment_trust(*pair, ["192.0.2.1", "MGR-A", "192.0.2.2", "siem.example.org"]))
     assert found == {"trusted": pair[0].read_text(), "named": ["192.0.2.1", "MGR-A"], "fault": ""}
 
 
@@ -38,24 +39,24 @@ def test_a_certificate_of_an_authority_needs_the_authority_s_own(tmp_path: Path)
     issued, key_pem = issue(authority, authority_key, "siem.example.org")
     certificate.write_bytes(issued)
     key.write_bytes(key_pem)
-    assert enrollment_trust(certificate, key, ["siem.example.org"]) == {
+    assert plain(enrollment_trust(certificate, key, ["siem.example.org"])) == {
         "trusted": "",
         "named": ["siem.example.org"],
         "fault": "authority",
     }
     certificate.write_bytes(issued + authority)
-    found = enrollment_trust(certificate, key, ["siem.example.org", "192.0.2.1"])
+    found = plain(enrollment_trust(certificate, key, ["siem.example.org", "192.0.2.1"]))
     assert found == {"trusted": authority.decode(), "named": ["siem.example.org"], "fault": ""}
     certificate.write_bytes(issued + make_certificate(NOW)[0])
-    assert enrollment_trust(certificate, key, [])["fault"] == "authority"
+    assert enrollment_trust(certificate, key, []).fault == "authority"
 
 
 def test_a_certificate_that_is_over_or_not_there(tmp_path: Path) -> None:
     pair = ensure_certificate(tmp_path, AuthConfig(), NOW - timedelta(days=400))
-    assert enrollment_trust(*pair, [])["fault"] == "expired"
+    assert enrollment_trust(*pair, []).fault == "expired"
     pair[1].write_text("no key")
-    assert enrollment_trust(*pair, [])["fault"] == "silent"
-    assert enrollment_trust(tmp_path / "none", pair[1], [])["fault"] == "silent"
+    assert enrollment_trust(*pair, []).fault == "silent"
+    assert enrollment_trust(tmp_path / "none", pair[1], []).fault == "silent"
 
 
 def issue(authority: bytes, authority_key: bytes, name: str) -> tuple[bytes, bytes]:

@@ -8,6 +8,7 @@ import pytest
 
 from garrison.api.enrollment.trust import EnrollmentTrust, trust
 from garrison.api.ports import NodeDetails
+from garrison.api.questions import CertificateCheck
 
 A, B = (f"-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n" for text in ("AAAA", "BBBB"))
 
@@ -18,17 +19,17 @@ def node(name: str, address: str, *, can_enroll: bool = True) -> NodeDetails:
 
 NODES = [node("n1", "192.0.2.1"), node("n2", "192.0.2.2"), node("n3", "192.0.2.3", can_enroll=False)]
 OWN: dict[str, Any] = {
-    "n1": {"trusted": A, "named": ["192.0.2.1"], "fault": ""},
-    "n2": {"trusted": B, "named": ["192.0.2.2"], "fault": ""},
+    "n1": CertificateCheck(A, ["192.0.2.1"], ""),
+    "n2": CertificateCheck(B, ["192.0.2.2"], ""),
 }
 SHARED: dict[str, Any] = {
-    name: {"trusted": A, "named": ["siem.example.org", "192.0.2.1", "192.0.2.2"], "fault": ""} for name in OWN
+    name: CertificateCheck(A, ["siem.example.org", "192.0.2.1", "192.0.2.2"], "") for name in OWN
 }
 
 
 def test_a_node_s_own_address_leads_to_it_alone() -> None:
     assert trust(NODES, ["192.0.2.1"], OWN).certificates == A
-    assert trust(NODES, ["192.0.2.1"], {"n1": OWN["n1"], "n2": OSError()}).certificates == A
+    assert trust(NODES, ["192.0.2.1"], {"n1": OWN["n1"]}).certificates == A
 
 
 def test_several_addresses_need_the_certificates_of_all() -> None:
@@ -51,14 +52,12 @@ def test_no_node_enrolls() -> None:
     ("answer", "reason"),
     [
         (None, "silent"),
-        (OSError("away"), "silent"),
-        ({}, "silent"),
-        ({"trusted": A, "named": None, "fault": ""}, "unnamed"),
-        ({"trusted": A, "named": ["192.0.2.1"], "fault": "expired"}, "expired"),
-        ({"trusted": A, "named": ["192.0.2.1"], "fault": "{0.__class__}"}, "silent"),
-        ({"trusted": A + "'; rm -rf /", "named": ["192.0.2.1"], "fault": ""}, "silent"),
-        ({"trusted": A.replace("AAAA", "$(id)"), "named": ["192.0.2.1"], "fault": ""}, "silent"),
-        ({"trusted": A * 2000, "named": ["192.0.2.1"], "fault": ""}, "silent"),
+        (CertificateCheck(A, [], ""), "unnamed"),
+        (CertificateCheck(A, ["192.0.2.1"], "expired"), "expired"),
+        (CertificateCheck(A, ["192.0.2.1"], "{0.__class__}"), "silent"),
+        (CertificateCheck(A + "'; rm -rf /", ["192.0.2.1"], ""), "silent"),
+        (CertificateCheck(A.replace("AAAA", "$(id)"), ["192.0.2.1"], ""), "silent"),
+        (CertificateCheck(A * 2000, ["192.0.2.1"], ""), "silent"),
     ],
 )
 def test_an_answer_without_certificates_is_refused(answer: Any, reason: str) -> None:

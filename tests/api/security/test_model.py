@@ -13,12 +13,14 @@ from typing import Any
 import jwt
 import pytest
 
-from garrison.api.backend.cluster_client import FILE_HERE, QUESTION
+from garrison.api.questions import ChangeSharedFile
 from garrison.api.security.change import read_policy
 from garrison.api.security.model import decode_security, encode_security, first_security
 from garrison.api.security.store import BUCKET, DOCUMENT
+from garrison.fabric.dispatcher import API_CALL
 from garrison.fabric.gateway import rights
 from garrison.ground.errors import EngineLost, PeerError
+from garrison.ground.questions import TABLE
 from tests.support.api.node import ApiNode, api_node, settings_of
 from tests.support.clock import FakeClock
 from tests.support.memory_fabric import Hub
@@ -595,7 +597,7 @@ def test_a_damaged_document_is_refused() -> None:
 
 def test_a_node_with_an_issued_identity_reads_neither_users_nor_the_key_of_tokens() -> None:
     assert not rights.may_read(BUCKET) and not rights.may_write("w1", BUCKET, DOCUMENT, b"{}")
-    assert not {QUESTION, FILE_HERE} & rights.CALLABLE
+    assert not {API_CALL, TABLE[ChangeSharedFile].call_name} & rights.CALLABLE
 
 
 def test_the_journal_names_the_author_and_no_password(tmp_path: Path) -> None:

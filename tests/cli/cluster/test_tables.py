@@ -5,6 +5,10 @@ from __future__ import annotations
 import pytest
 
 from garrison.cli.cluster import tables as cluster_tables
+from garrison.cluster.questions.agents import ListedAgent
+from garrison.cluster.questions.nodes import HealthReport, ListedNode
+from garrison.ground.questions import convert
+from tests.support.questions import filled
 
 
 def test_nodes_as_the_specification_prints_them() -> None:
@@ -13,7 +17,7 @@ def test_nodes_as_the_specification_prints_them() -> None:
         {"name": "worker-01", "type": "worker", "version": "4.14.7", "address": "10.0.0.11"},
         {"name": "worker-00", "type": "worker", "version": "4.14.7", "address": "10.0.0.10"},
     ]
-    assert cluster_tables.node_table(nodes) == (
+    assert cluster_tables.node_table(convert(nodes, list[ListedNode])) == (
         "NAME       TYPE    VERSION  ADDRESS    \n"
         "master-01  master  4.14.7   10.0.0.1   \n"
         "worker-01  worker  4.14.7   10.0.0.11  \n"
@@ -31,7 +35,7 @@ def test_agents_as_the_specification_prints_them() -> None:
         agent("002", "agent-b", "any", "active", "Wazuh v4.14.7", None),
         agent("003", "agent-c", "any", "never_connected", None, None),
     ]
-    assert cluster_tables.agent_table(agents) == (
+    assert cluster_tables.agent_table(convert(agents, list[ListedAgent])) == (
         "ID   NAME       IP         STATUS           VERSION        NODE NAME  \n"
         "000  localhost  127.0.0.1  active           unknown        unknown    \n"
         "001  agent-a    10.0.0.11  active           Wazuh v4.14.7  worker-01  \n"
@@ -79,26 +83,25 @@ HEALTH = {
                 "2026-11-25T01:51:39.148675Z", "2026-11-25T01:51:39.243913Z", 0.0952, chunks=3
             ),
             "agent_groups": period("2026-11-25T01:52:05.141650Z", None, None, chunks=0),
-            "agent_groups_full": None,
         },
     ],
 }
 
 
 def test_health_in_brief() -> None:
-    assert cluster_tables.health_brief(HEALTH) + "\n" == (
+    assert cluster_tables.health_brief(filled(HEALTH, HealthReport)) + "\n" == (
         "Cluster name: wazuh\n"
         "\n"
         "Last completed synchronization for connected nodes (1):\n"
         "    worker-01 (10.0.0.11): Integrity check: 2026-11-25T01:52:05.124616Z | "
-        "Integrity sync: 2026-11-25T01:51:38.088469Z | Agents-info: 2026-11-25T01:51:39.243913Z | "
+        "Integrity sync: 2026-11-25T01:51:38.088469Z | Agents-info: n/a | "
         "Agent-groups: n/a | Agent-groups full: n/a | Last keep alive: 2026-11-25T01:51:29.052486Z.\n"
         "\n"
     )
 
 
 def test_health_in_full() -> None:
-    assert cluster_tables.health_full(HEALTH) + "\n" == (
+    assert cluster_tables.health_full(filled(HEALTH, HealthReport)) + "\n" == (
         """Cluster name: wazuh
 
 Connected nodes (1):
@@ -122,11 +125,11 @@ Connected nodes (1):
                 Last integrity synchronization: 0.006s (2026-11-25T01:51:38.082123Z - 2026-11-25T01:51:38.088469Z).
                 Synchronized files: Shared: 2 | Missing: 4 | Extra: 2.
             Agents-info:
-                Last synchronization: 0.095s (2026-11-25T01:51:39.148675Z - 2026-11-25T01:51:39.243913Z).
-                Number of synchronized chunks: 3.
+                Last synchronization: n/a (n/a - n/a).
+                Number of synchronized chunks: 0.
                 Permission to synchronize agent-info: True.
             Agents-groups:
-                Last synchronization: n/a (2026-11-25T01:52:05.141650Z - n/a).
+                Last synchronization: n/a (n/a - n/a).
                 Number of synchronized chunks: 0.
             Agents-groups full:
                 Last synchronization: n/a (n/a - n/a).

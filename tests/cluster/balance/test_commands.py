@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import json
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from garrison.cluster.balance.commands import MAX_MOVED, MAX_REFUSED_S, BalanceCommands, order_move
-from garrison.ground.errors import Refused
-from tests.support.clock import FakeClock
+from garrison.cluster.balance.commands import BalanceCommands, order_move
+from garrison.cluster.questions.failover import MAX_MOVED, MAX_REFUSED_S
+from garrison.ground.errors import FabricError, Refused
 from tests.support.memory_fabric import Hub
+from tests.support.questions import dependencies
 
 
 class Agents:
@@ -27,8 +27,8 @@ class Agents:
 
 def served(hub: Hub, name: str, agents: Agents | None) -> Any:
     link = hub.link(name)
-    deps: Any = SimpleNamespace(link=link, lease=None, agents=agents)
-    BalanceCommands(deps, None, FakeClock()).serve_nodes()  # type: ignore[arg-type]
+    deps = dependencies(link, agents=agents)
+    deps.dispatcher.add(BalanceCommands(deps, None))  # type: ignore[arg-type]
     return link
 
 
@@ -81,7 +81,7 @@ def test_a_node_that_answers_something_else_is_told(answer: bytes) -> None:
             return answer
 
         hub.link("w1").serve("move_agents", odd)
-        with pytest.raises(Refused, match="w1 sent no list"):
+        with pytest.raises(FabricError, match="w1 sent an invalid answer"):
             await order_move(hub.link("m1"), None, "w1", ["001"], 60.0)
 
     asyncio.run(play())

@@ -107,8 +107,8 @@ class World:
 
     @property
     def outcome(self) -> str:
-        assert not self.balancer.progress()["running"], "it has ended"
-        return str(self.balancer.progress()["outcome"])
+        assert not self.balancer.progress().running, "it has ended"
+        return str(self.balancer.progress().outcome)
 
 
 def play(scene: Coroutine[Any, Any, None]) -> None:
@@ -121,15 +121,15 @@ def test_asked_for_it_goes_on_until_the_nodes_are_balanced() -> None:
         await world.steady()
         assert world.orders == [], "off unless it is configured or asked for"
         found = world.balancer.preview(world.balancer.configured())
-        assert not found["balanced"] and [row["gives"] for row in found["nodes"]] == [20, 0, 0]
+        assert not found.balanced and [row.gives for row in found.nodes] == [20, 0, 0]
         world.start()
         await world.live(3 * (EVALUATED_AFTER_S + 6) + 3)
         assert world.outcome == "balanced" and set(world.counts().values()) <= {19, 20, 21, 22}
         assert [len(ids) for _, ids, _ in world.orders] == [20, 19]
         assert {(node, pause) for node, _, pause in world.orders} == {("a", REFUSED_FOR_S)}
         progress = world.balancer.progress()
-        assert progress["moved"] == 39 and progress["under_way"] == 0
-        assert world.balancer.preview(world.balancer.configured())["balanced"]
+        assert progress.moved == 39 and progress.under_way == 0
+        assert world.balancer.preview(world.balancer.configured()).balanced
 
     play(scene())
 
@@ -170,7 +170,7 @@ def test_nobody_is_moved_while_the_cluster_is_unwell(spoil: Callable[[World], No
         await world.steady()
         spoil(world)
         found = world.balancer.preview(world.balancer.configured())
-        assert word in str(found["why_not"])
+        assert word in str(found.why_not)
         world.start()
         await world.live(30)
         assert world.orders == [] and word in world.outcome
@@ -204,7 +204,7 @@ def test_agents_without_another_address_come_back_and_are_left_alone(
         await world.live(60)
         assert "of the last 15 0 went to another node, 15 could not" in world.outcome
         assert [len(ids) for _, ids, _ in world.orders] == [15, 15], "tried again with others, and no more"
-        assert world.balancer.progress()["pinned"] == 30
+        assert world.balancer.progress().pinned == 30
         world.place("new", "a", "new")
         world.target = world.lightest
         world.start()

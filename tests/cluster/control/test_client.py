@@ -5,13 +5,18 @@ from __future__ import annotations
 import json
 import socket
 import threading
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from garrison.cli.main import main
-from garrison.cluster.control.client import SOCKET, NotRunning, exchange
+from garrison.cluster.control.client import SOCKET, NotRunning, ask, exchange
+from garrison.cluster.questions.status import ClusterStatus, ShowClusterStatus
+from garrison.cluster.status.report import NodeReport
+from garrison.ground.questions import plain
 from garrison.ground.unix_path import short_socket_path
+from tests.support.questions import filled
 
 
 def test_a_folder_that_is_no_home_and_a_node_that_does_not_run(tmp_path: Path) -> None:
@@ -35,7 +40,8 @@ def test_a_file_that_is_not_there_is_told_in_one_sentence(
 
 def test_texts_of_peers_in_an_answer_command_no_terminal(tmp_path: Path) -> None:
     (tmp_path / "queue/sockets").mkdir(parents=True)
-    answer = {"data": [{"name": "a\x1b[2J\u009b1m", "text": "two\n\tlines"}, 5, None]}
+    report = NodeReport(name="a\x1b[2J\u009b1m", at=5, version="\x1b" * 400, problems=("two\n\tlines",))
+    answer = {"data": plain(filled({"view": {"nodes": [{"report": report}]}}, ClusterStatus))}
     with (
         socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as server,
         short_socket_path(tmp_path / SOCKET) as name,
@@ -51,5 +57,6 @@ def test_texts_of_peers_in_an_answer_command_no_terminal(tmp_path: Path) -> None
 
         thread = threading.Thread(target=serve)
         thread.start()
-        assert exchange(tmp_path, "nodes") == [{"name": r"a\x1b[2J\x9b1m", "text": "two\n\tlines"}, 5, None]
+        shown = ask(tmp_path, ShowClusterStatus()).view.nodes[0].report
+        assert shown == replace(report, name=r"a\x1b[2J\x9b1m", version=r"\x1b" * 400)
         thread.join()

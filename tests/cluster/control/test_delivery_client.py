@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-import json
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from garrison.cluster.control.delivery_client import MAX_IN_A_CALL, Delivery
+from garrison.cluster.control.delivery_client import Delivery
+from garrison.cluster.questions.agents import MAX_IN_A_CALL, SendToOwnAgents
 from garrison.ground.batches import batched
 from garrison.ground.errors import Refused
+from garrison.ground.questions import decode, encode
 from garrison.wire import control
 from tests.support.memory_fabric import Hub
 
@@ -43,9 +44,9 @@ def test_a_fleet_on_two_nodes_is_reached_by_a_few_calls() -> None:
         calls: list[int] = []
 
         async def answer(data: bytes) -> bytes:
-            question = json.loads(data)
-            calls.append(len(question["ids"]))
-            return json.dumps(await far.send_controls(question)).encode()
+            question = decode(data, SendToOwnAgents)
+            calls.append(len(question.ids))
+            return encode(await far.send_controls(question))
 
         other.serve("send_controls", answer)
         reached = await Delivery(own, status_table, here).send(places, control.FORCE_RECONNECT)  # type: ignore[arg-type]
@@ -53,7 +54,7 @@ def test_a_fleet_on_two_nodes_is_reached_by_a_few_calls() -> None:
         assert sorted([*here.told, *there.told]) == sorted(places)
         assert calls == [MAX_IN_A_CALL, MAX_IN_A_CALL, COUNT - 2 * MAX_IN_A_CALL]
         with pytest.raises(Refused):
-            await far.send_controls({"ids": ["001"], "message": "an event"})
+            await far.send_controls(SendToOwnAgents(["001"], "an event"))
 
     asyncio.run(play())
 

@@ -4,38 +4,39 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.cluster.control import arguments
-from garrison.cluster.control.server import answer, encode_outcome
+from garrison.cluster.control.server import ControlServer
+from garrison.cluster.questions.agents import AddAgent
+from garrison.cluster.questions.nodes import ShowRole
 from garrison.ground.errors import EngineAway, FabricError, Refused, StoreError
+from garrison.ground.questions import Question, plain
 
 
-async def echo(given: Mapping[str, Any]) -> Any:
-    return dict(given)
+def ask(line: bytes, error: Exception | None = None) -> Any:
+    """The reply of a node that returns each question as its answer, or raises `error`."""
+
+    async def echo(question: Question[Any], who: str) -> Any:
+        if error is not None:
+            raise error
+        return question
+
+    server = ControlServer(Path(), {"echo": AddAgent, "fail": ShowRole}, echo)
+    return json.loads(asyncio.run(server.answer(line, "ann")))
 
 
-def failing(error: Exception) -> Any:
-    async def command(given: Mapping[str, Any]) -> Any:
-        raise error
-
-    return command
+def echoed(**arguments: Any) -> Any:
+    return ask(json.dumps({"command": "echo", "arguments": arguments}).encode())
 
 
-def ask(question: bytes, **commands: Any) -> Any:
-    return json.loads(asyncio.run(answer(question, {"echo": echo, **commands})))
-
-
-def test_an_answer_is_one_line() -> None:
-    assert ask(b'{"command":"echo","arguments":{"a":1}}\n') == {"data": {"a": 1, "asked_by": "?"}}
-    forged = b'{"command":"echo","arguments":{"asked_by":"root"}}\n'
-    assert ask(forged) == {"data": {"asked_by": "?"}}, "who asks is what the kernel says, not the question"
-    assert ask(b'{"command":"echo"}') == {"data": {"asked_by": "?"}}
+def test_missing_members_have_defaults_and_unknown_ones_are_ignored() -> None:
+    assert echoed(name="web", later=1) == {"data": plain(AddAgent("web"))}
+    assert ask(b'{"command":"fail"}') == {"data": {}}
 
 
 @pytest.mark.parametrize(
@@ -48,7 +49,7 @@ def test_an_answer_is_one_line() -> None:
     ],
 )
 def test_errors_carry_their_number(error: Exception, code: int) -> None:
-    assert ask(b'{"command":"fail"}', fail=failing(error))["error"]["code"] == code
+    assert ask(b'{"command":"fail"}', error)["error"]["code"] == code
 
 
 @given(st.binary(max_size=200))
@@ -74,19 +75,13 @@ VALUES = st.recursive(
 
 @given(VALUES)
 def test_arguments_of_a_wrong_type_are_refused_by_name(value: Any) -> None:
-    for read in (arguments.text, arguments.flag, arguments.names, lambda a, n: arguments.seconds(a, n, 0)):
-        try:
-            found = read({"x": value}, "x")
-        except Refused as refusal:
-            assert "'x'" in refusal.message
-        else:
-            assert isinstance(found, str | bool | list | int)
-    try:
-        assert arguments.agent_id({"id": value}).isdigit()
-    except Refused:
-        pass
+    found = echoed(name=value)
+    if isinstance(value, str) and "\0" not in value:
+        assert found["data"]["name"] == value
+    else:
+        assert "'name'" in found["error"]["message"]
 
 
-@pytest.mark.parametrize("value", [{"a": [1, 2.5, None, True]}, "\ud800", "é\n"])
-def test_every_outcome_can_be_written(value: Any) -> None:
-    assert json.loads(encode_outcome({"data": value})) == {"data": value}
+@pytest.mark.parametrize("name", ["\ud800", "é\n"])
+def test_every_text_can_be_written(name: str) -> None:
+    assert echoed(name=name)["data"]["name"] == name

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import json
-from dataclasses import asdict, replace
+from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from garrison.cli.cluster.drift import drift_lines
+from garrison.cluster.drift.commands import DriftCommands
 from garrison.cluster.drift.compare import Drift, NodeSettings, drift_of, masked
-from garrison.cluster.drift.message import decode_settings, encode_settings
+from garrison.cluster.questions.configuration import ShowDrift
+from garrison.cluster.settings.versions import NOTHING
 from garrison.config.settings import (
     MAX_SETTINGS,
     MAX_VALUE,
@@ -20,6 +23,11 @@ from garrison.config.settings import (
     settings_of_xml,
 )
 from garrison.ground.errors import PeerError
+from garrison.ground.questions import convert, encode, plain
+from tests.support.clock import SeededEntropy
+from tests.support.memory_fabric import Hub
+from tests.support.played import played
+from tests.support.questions import dependencies
 
 CONF = """<ossec_config>
   <global>
@@ -53,7 +61,7 @@ def node(
 
 
 def shown(drift: Drift, *, shows_all: bool = False) -> str:
-    answer = {**asdict(drift), "nodes": ["n1", "n2"], "clean": drift.is_clean}
+    answer = replace(drift, nodes=("n1", "n2"))
     return "\n".join(drift_lines(answer, shows_all=shows_all))
 
 
@@ -93,7 +101,7 @@ def test_what_is_cut_is_still_compared_whole() -> None:
 
 def test_what_may_differ_is_no_fault() -> None:
     drift = drift_of([node("n1"), node("n2")])
-    assert [each.path for each in drift.settings] == ["cluster/node_name"] and drift.is_clean
+    assert [each.path for each in drift.settings] == ["cluster/node_name"] and drift.clean
     text = shown(drift)
     assert "2 nodes agree" in text and "1 settings differ, which is allowed" in text
     assert "n2" in shown(drift, shows_all=True)
@@ -124,7 +132,7 @@ def test_the_table_of_what_may_differ(path: str, may: bool) -> None:
 def test_what_must_not_differ_is_told_with_its_lines_and_what_to_do() -> None:
     odd = node("n2", CONF.replace("<logall>yes</logall>", ""))
     drift = drift_of([node("n1"), odd, node("n3")], {"n4": "no answer"})
-    assert not drift.is_clean
+    assert not drift.clean
     text = shown(drift)
     assert "global/logall" in text and "yes    etc/ossec.conf:3" in text and "n2  not there" in text
     assert (
@@ -142,10 +150,10 @@ def test_what_is_pushed_overrules_and_says_so() -> None:
     other = CONF.replace("<logall>yes", "<logall>no")
     drift = drift_of([node("n1", pushed=pushed), node("n2", other, pushed=pushed)])
     overruled = next(each for each in drift.settings if each.path == "global/logall")
-    assert drift.is_clean and "overridden" in overruled.may
+    assert drift.clean and "overridden" in overruled.may
     assert overruled.values["n2"] == ("no", "etc/ossec.conf:3")
     drift = drift_of([node("n1", pushed=pushed.replace("yes", "no")), node("n2")])
-    assert not drift.is_clean and "pushed v3:2" in shown(drift)
+    assert not drift.clean and "pushed v3:2" in shown(drift)
 
 
 def test_versions_and_what_is_not_in_use_are_told() -> None:
@@ -153,10 +161,10 @@ def test_versions_and_what_is_not_in_use_are_told() -> None:
     refused = replace(node("n3"), version=2, refused="version 3 does not go here")
     drift = drift_of([behind, replace(node("n2"), version=3), refused], newest=3)
     text = shown(drift)
-    assert not drift.is_clean and "on n1: it uses version 2, the newest is 3" in text
+    assert not drift.clean and "on n1: it uses version 2, the newest is 3" in text
     assert "on n3: version 3 does not go here" in text and "configuration on n2" not in text
     drift = drift_of([replace(node("n1"), unapplied=("<auth> needs a restart",))])
-    assert not drift.is_clean and "<auth> needs a restart" in shown(drift)
+    assert not drift.clean and "<auth> needs a restart" in shown(drift)
 
 
 def test_shared_files_are_compared_with_each_other_and_the_cluster() -> None:
@@ -165,14 +173,14 @@ def test_shared_files_are_compared_with_each_other_and_the_cluster() -> None:
     truth = {"etc/rules/a.xml": "a" * 16, "etc/authd.pass": "1" * 64, "etc/lists/l": "c" * 16}
     drift = drift_of([one, two], truth=truth)
     text = shown(drift)
-    assert not drift.is_clean and [each.path for each in drift.files] == [
+    assert not drift.clean and [each.path for each in drift.files] == [
         "etc/authd.pass", "etc/lists/l", "etc/rules/a.xml",
     ]  # fmt: skip
     assert "n2         bbbbbbbbbbbb" in text and "(cluster)  aaaaaaaaaaaa" in text
     assert "(secret) A" in text and "1" * 12 not in text and "2" * 12 not in text
     assert drift_of([one, one]).files == ()
     own = [replace(node("n1"), own={"etc/k": "x"}), replace(node("n2"), own={"etc/k": "y"})]
-    assert drift_of(own).is_clean and drift_of(own).files[0].may
+    assert drift_of(own).clean and drift_of(own).files[0].may
 
 
 def test_secrets_are_compared_and_never_shown() -> None:
@@ -181,11 +189,9 @@ def test_secrets_are_compared_and_never_shown() -> None:
     key = next(each for each in drift.settings if each.path == "cluster/key")
     values = [value[0] for value in key.values.values() if value is not None]
     assert not key.may and values[0] == values[2] != values[1]
-    whole = shown(drift, shows_all=True) + json.dumps(encode_settings(node("n1")))
+    whole = shown(drift, shows_all=True) + json.dumps(plain(node("n1")))
     assert KEY not in whole and other not in whole
-    assert encode_settings(node("n1")) != encode_settings(node("n1", nonce=b"m" * 32)), (
-        "no answer serves twice"
-    )
+    assert plain(node("n1")) != plain(node("n1", nonce=b"m" * 32)), "no answer serves twice"
 
 
 @pytest.mark.parametrize(
@@ -212,32 +218,31 @@ def test_answers_travel_whole_and_others_are_refused() -> None:
     sent = replace(
         node("n1"), shared={"a": "b"}, own={"k": "h"}, unapplied=("x",), version=3, refused="because"
     )
-    plain = json.loads(json.dumps(encode_settings(sent)))
-    assert decode_settings(plain, "n1") == sent
+    values = plain(sent)
+    assert convert(values, NodeSettings) == sent
     for wrong in (
         [],
-        {**plain, "node": "n2"},
-        {**plain, "files": 7},
-        {**plain, "files": [["x"]]},
-        {**plain, "files": [["x", []]] * 9},
-        {**plain, "files": [["x", [["path", "value"]]]]},
-        {**plain, "files": [["x", [["path", 7, 1]]]]},
-        {**plain, "files": [["x", [["p" * 999, "v", 1]]]]},
-        {**plain, "files": [["x", [["p", "v" * (MAX_VALUE + 1), 1]]]]},
-        {**plain, "files": [["x", [["p", "v", True]]]]},
-        {**plain, "files": [["x", [["p", "v", 1]] * (MAX_SETTINGS + 1)]]},
-        {**plain, "unapplied": "x"},
-        {**plain, "unapplied": ["x"] * 51},
-        {**plain, "shared": [1]},
-        {**plain, "shared": {"a": 1}},
-        {**plain, "shared": {"a": "b" * 65}},
-        {**plain, "own": {str(n): "" for n in range(5001)}},
-        {**plain, "version": True},
-        {**plain, "version": -1},
-        {**plain, "refused": 1},
+        {**values, "files": 7},
+        {**values, "files": [["x"]]},
+        {**values, "files": [["x", []]] * 9},
+        {**values, "files": [["x", [["path", "value"]]]]},
+        {**values, "files": [["x", [["path", 7, 1]]]]},
+        {**values, "files": [["x", [["p" * 999, "v", 1]]]]},
+        {**values, "files": [["x", [["p", "v" * (MAX_VALUE + 1), 1]]]]},
+        {**values, "files": [["x", [["p", "v", True]]]]},
+        {**values, "files": [["x", [["p", "v", 1]] * (MAX_SETTINGS + 1)]]},
+        {**values, "unapplied": "x"},
+        {**values, "unapplied": ["x"] * 51},
+        {**values, "shared": [1]},
+        {**values, "shared": {"a": 1}},
+        {**values, "shared": {"a": "b" * 65}},
+        {**values, "own": {str(n): "" for n in range(5001)}},
+        {**values, "version": True},
+        {**values, "version": -1},
+        {**values, "refused": 1},
     ):
         with pytest.raises(PeerError):
-            decode_settings(wrong, "n1")
+            convert(wrong, NodeSettings)
 
 
 def test_what_a_peer_says_cannot_steer_a_terminal() -> None:
@@ -246,3 +251,16 @@ def test_what_a_peer_says_cannot_steer_a_terminal() -> None:
     )
     text = shown(drift_of([node("n1"), evil], {"n3": "\x1b[2J"}), shows_all=True)
     assert "\x1b" not in text
+
+
+@played
+async def test_a_node_cannot_send_settings_in_the_name_of_another() -> None:
+    async def forged(data: bytes) -> bytes:
+        return encode(node("n1"))
+
+    hub = Hub()
+    hub.link("n2").serve("own_settings", forged)
+    live, shared = SimpleNamespace(nodes=lambda: [SimpleNamespace(name="n2")]), SimpleNamespace(truth=dict)
+    deps = dependencies(hub.link("n1"), presence=live, shared=shared)
+    deps.dispatcher.add(DriftCommands(deps, SimpleNamespace(newest=lambda: NOTHING), SeededEntropy(), None))
+    assert (await deps.dispatcher.run(ShowDrift())).silent == {"n2": "settings without their node"}

@@ -5,21 +5,23 @@ from __future__ import annotations
 import hashlib
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
 from garrison.cluster.drift.file_commands import MAX_LINES, FileCommands
+from garrison.cluster.questions.configuration import CompareFile
 from garrison.config.home import Home
+from garrison.fabric.dispatcher import Dispatcher
 from garrison.ground.errors import FabricError, Refused
 from tests.support.memory_fabric import Hub
 from tests.support.played import played
+from tests.support.questions import dependencies
 
 CONF = "<ossec_config><global><logall>{}</logall></global>\n<cluster><key>{}</key></cluster></ossec_config>\n"
 SHARED = "etc/shared/default/agent.conf"
 
 
-def node_of(hub: Hub, folder: Path, name: str, truth: dict[str, bytes] | None = None) -> FileCommands:
+def node_of(hub: Hub, folder: Path, name: str, truth: dict[str, bytes] | None = None) -> Dispatcher:
     """A node with its own home. `truth` has the cluster's files; None while they are unknown."""
     home = Home(folder / name)
     for path in (home.conf, home.root / SHARED):
@@ -37,7 +39,7 @@ def node_of(hub: Hub, folder: Path, name: str, truth: dict[str, bytes] | None = 
     def known() -> dict[str, str] | None:
         return None if truth is None else dict(zip(truth, contents, strict=True))
 
-    deps: Any = SimpleNamespace(
+    deps = dependencies(
         link=hub.link(name),
         home=home,
         shared=SimpleNamespace(on_disk=on_disk, changes=SimpleNamespace(content_of=content_of), truth=known),
@@ -47,9 +49,8 @@ def node_of(hub: Hub, folder: Path, name: str, truth: dict[str, bytes] | None = 
             is_live=lambda each: each in ("m1", "m2"),
         ),
     )
-    commands = FileCommands(deps)
-    commands.serve_nodes()
-    return commands
+    deps.dispatcher.add(FileCommands(deps))
+    return deps.dispatcher
 
 
 @played
@@ -57,12 +58,12 @@ async def test_a_difference_without_the_key(tmp_path: Path) -> None:
     hub = Hub()
     node_of(hub, tmp_path, "m2")
     asked = node_of(hub, tmp_path, "m1", {SHARED: b"<agent_config>right</agent_config>\n"})
-    found = await asked.diff({"node": "m2", "file": "etc/ossec.conf"})
-    assert found["against"] == "m1" and "-<ossec_config><global><logall>no<" in found["diff"]
-    assert "m1m1" not in found["diff"] and "m2m2" not in found["diff"]
-    assert (await asked.diff({"node": "m1", "file": "etc/ossec.conf"}))["against"] == "m2"
-    shared = await asked.diff({"node": "m2", "file": SHARED})
-    assert shared["against"] == "(cluster)" and "+<agent_config>right<" in shared["diff"]
+    found = await asked.run(CompareFile("m2", "etc/ossec.conf"))
+    assert found.against == "m1" and "-<ossec_config><global><logall>no<" in found.diff
+    assert "m1m1" not in found.diff and "m2m2" not in found.diff
+    assert (await asked.run(CompareFile("m1", "etc/ossec.conf"))).against == "m2"
+    shared = await asked.run(CompareFile("m2", SHARED))
+    assert shared.against == "(cluster)" and "+<agent_config>right<" in shared.diff
 
 
 @played
@@ -78,12 +79,12 @@ async def test_what_is_not_shown(tmp_path: Path) -> None:
         "/etc/passwd",
     ):
         with pytest.raises(Refused):
-            await asked.diff({"node": "m2", "file": path})
+            await asked.run(CompareFile("m2", path))
     with pytest.raises(Refused, match="engine is away"):
-        await asked.diff({"node": "m2", "file": SHARED})
+        await asked.run(CompareFile("m2", SHARED))
     (tmp_path / "m2/etc/ossec.conf").write_text("<ossec_config><cluster><key>secret")
     with pytest.raises(Refused, match="has faults") as error:
-        await asked.diff({"node": "m2", "file": "etc/ossec.conf"})
+        await asked.run(CompareFile("m2", "etc/ossec.conf"))
     assert "secret" not in str(error.value)
 
 
@@ -101,6 +102,6 @@ def test_a_node_that_answers_something_else(tmp_path: Path, answer: bytes) -> No
 
         hub.link("m2").serve("own_file", own_file)
         with pytest.raises((FabricError, Refused)):
-            await asked.diff({"node": "m2", "file": "etc/ossec.conf"})
+            await asked.run(CompareFile("m2", "etc/ossec.conf"))
 
     scene()

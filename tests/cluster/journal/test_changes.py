@@ -11,25 +11,28 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.cluster.control.server import CALLER
 from garrison.cluster.journal.changes import (
     BUCKET,
     MAX_ABOUT,
     MAX_KEPT,
-    RECORDED_COMMANDS,
     JournalEntry,
     decode_change,
     encode_change,
-    entry_of,
     key_of,
     of_agents,
     surplus,
 )
 from garrison.cluster.journal.commands import JournalCommands
+from garrison.cluster.journal.entries import entry_of
 from garrison.cluster.journal.store import Journal
+from garrison.cluster.questions.groups import AddGroup
+from garrison.cluster.questions.status import ListChanges
+from garrison.fabric.dispatcher import handler
 from garrison.ground.errors import PeerError, Refused
+from garrison.ground.questions import Acknowledged, answer_type, read_question
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.memory_fabric import Hub
+from tests.support.questions import dependencies, filled, kind_named
 
 CHANGE = JournalEntry(at=5.5, who="ann", node="m1", kind="group added", about="web")
 
@@ -55,16 +58,19 @@ CHANGE = JournalEntry(at=5.5, who="ann", node="m1", kind="group added", about="w
         ("respond", {"response": "drop0", "ip": "192.0.2.7"}, {"reached": ["001"]}, ("response sent", "agent 001: drop0 192.0.2.7")),
         ("order_response", {"response": "!x", "alert": {"data": 7}}, {"reached": ["001"]}, ("response sent", "agent 001: !x")),
         ("status", {}, {}, None),
-        ("assign_group", {"id": 7, "group": ["x"]}, None, ("group assigned", "agent")),
+        ("scan_agent", {"id": "001"}, {"reached": ["001"]}, None),
+        ("drain", {"node": "w1", "force": True}, {"was_drained": False}, ("node drained", "w1 by force")),
+        ("undrain", {"node": "w1"}, {"was_drained": False}, None),
+        ("step_down", {}, {"former": "m1", "master": "m2"}, ("master changed", "m2 after m1")),
+        ("change_members", {}, {"before": ["a"], "after": ["a", "b"]}, ("members changed", "now: a, b")),
+        ("recover", {}, {"agents_from": "w1", "files_from": "w1"}, ("cluster recovered", "from w1")),
+        ("recover", {"is_tried": True}, {"agents_from": "w1"}, None),
         ("add_group", {"group": "a\x1b[2J"}, {}, ("group added", "a\\x1b[2J")),
     ],
 )  # fmt: skip
 def test_what_is_noted(command: str, given_: dict[str, Any], answer: Any, expected: Any) -> None:
-    found = entry_of(command, given_, answer)
-    assert found == expected or (
-        found is not None and expected is not None and found[1].strip() == expected[1]
-    )
-    assert found is None or command in RECORDED_COMMANDS
+    question = read_question(given_, kind_named(command))
+    assert entry_of(question, filled(answer, answer_type(question))) == expected
 
 
 def test_an_order_to_many_is_one_short_entry() -> None:
@@ -130,28 +136,22 @@ def test_it_is_bounded() -> None:
 
 def test_who_is_the_account_and_what_failed_is_not_noted() -> None:
     async def scene() -> None:
-        hub = Hub()
-        link = hub.link("m1")
-        journal = Journal(link, SeededEntropy())
-        commands = JournalCommands(SimpleNamespace(link=link), journal, FakeClock())  # type: ignore[arg-type]
-
-        async def works(arguments: Any) -> Any:
-            return {"group": "web"}
-
-        async def fails(arguments: Any) -> Any:
-            raise Refused("no")
-
-        table = commands.recording({"add_group": works, "remove_group": fails, "status": works})
-        assert table["status"] is works
-        await table["add_group"]({"group": "web", CALLER: "ann"})
+        deps = dependencies(Hub().link("m1"), SimpleNamespace(holder=lambda: "m1"))
+        commands = JournalCommands(deps, Journal(deps.link, SeededEntropy()), FakeClock())
+        deps.dispatcher.add(commands, OneGroup())
+        await commands.run(AddGroup("web", asked_by="root"), "ann")
         with pytest.raises(Refused):
-            await table["remove_group"]({"group": "web", CALLER: "ann"})
-        (change,) = await commands.journal({})
-        assert (change["who"], change["node"], change["kind"], change["about"]) == (
-            "ann",
-            "m1",
-            "group added",
-            "web",
-        )
+            await commands.run(AddGroup("other"), "ann")
+        (change,) = await commands.run(ListChanges(), "ann")
+        assert (change.who, change.node, change.kind, change.about) == ("ann", "m1", "group added", "web")
 
     asyncio.run(scene())
+
+
+class OneGroup:
+    @handler
+    async def add(self, asked: AddGroup) -> Acknowledged:
+        assert asked.asked_by == "ann", "the kernel names the account, not the question"
+        if asked.group != "web":
+            raise Refused("no")
+        return Acknowledged()

@@ -12,6 +12,7 @@ from typing import Any
 
 from garrison.cluster.recovery.commands import RecoveryCommands
 from garrison.cluster.recovery.plan import PushedCopy
+from garrison.fabric.dispatcher import Dispatcher
 from garrison.ground.clock import SystemClock
 from garrison.ground.tasks import start
 from tests.registry import test_store as agents
@@ -19,6 +20,7 @@ from tests.registry.test_store import order
 from tests.shared import test_sync as files
 from tests.support.clock import SeededEntropy
 from tests.support.memory_fabric import Hub
+from tests.support.questions import command, dependencies
 from tests.support.wait import until
 
 
@@ -38,8 +40,8 @@ class World:
         }
         self.commands = {name: self._commands(name) for name in names}
 
-    def _commands(self, name: str) -> RecoveryCommands:
-        deps: Any = SimpleNamespace(
+    def _commands(self, name: str) -> Dispatcher:
+        deps = dependencies(
             link=self.hub.link(name),
             registry=self.agents[name].registry,
             shared=self.files[name].files,
@@ -53,12 +55,12 @@ class World:
         commands = RecoveryCommands(
             deps, pushed, issued, SystemClock(), SeededEntropy(5), lambda: None, may_write=True
         )
-        commands.serve_nodes()
-        return commands
+        deps.dispatcher.add(commands)
+        return deps.dispatcher
 
     async def recover(self, **given: bool) -> Any:
         """Return the answer of `w2` while the clocks of all nodes advance."""
-        recovering = start(self.commands["w2"].recover(given), name="recover")
+        recovering = start(command(self.commands["w2"], "recover", given), name="recover")
         while not recovering.done():
             for node in (*self.agents.values(), *self.files.values()):
                 await node.clock.advance(1)

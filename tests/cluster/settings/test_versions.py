@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from functools import partial
 
 import pytest
 from hypothesis import given
@@ -13,12 +14,11 @@ from garrison.cluster.settings.versions import (
     MAX_KEPT,
     MAX_KEPT_BYTES,
     NOTHING,
+    Checked,
     ConfigVersion,
     UsedVersion,
     before,
     changed,
-    decode_checked,
-    decode_taken,
     decode_version,
     difference,
     encode_version,
@@ -28,6 +28,10 @@ from garrison.cluster.settings.versions import (
 )
 from garrison.config.pushed import MAX_BYTES
 from garrison.ground.errors import PeerError
+from garrison.ground.questions import decode
+
+decode_checked = partial(decode, kind=Checked)
+decode_taken = partial(decode, kind=UsedVersion)
 
 
 def version(number: int, text: str = "", back_to: int | None = None, **nodes: str) -> ConfigVersion:
@@ -83,9 +87,9 @@ def test_other_keys_are_refused(key: str) -> None:
 
 @given(st.binary(max_size=60))
 def test_any_answer_is_a_value_or_refused(data: bytes) -> None:
-    for decode in (decode_checked, decode_taken):
+    for read in (decode_checked, decode_taken):
         try:
-            decode(data)
+            read(data)
         except PeerError:
             continue
 

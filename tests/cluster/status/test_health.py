@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from garrison.cli.cluster.status_text import status_text
 from garrison.cluster.admission.plan import Reason
+from garrison.cluster.questions.status import ClusterStatus
 from garrison.cluster.status.health import (
     ClusterView,
     MemberView,
@@ -20,14 +21,9 @@ from garrison.cluster.status.health import (
     exit_status,
     problems,
 )
-from garrison.cluster.status.report import (
-    MAX_PROBLEMS,
-    NodeReport,
-    decode_report,
-    decode_report_text,
-    encode_report,
-)
+from garrison.cluster.status.report import MAX_PROBLEMS, NodeReport, shortened
 from garrison.ground.errors import PeerError
+from garrison.ground.questions import convert, decode, plain
 
 GIB = 1 << 30
 WARNING, CRITICAL = Severity.WARNING, Severity.CRITICAL
@@ -183,24 +179,29 @@ def test_the_worst_comes_first_and_the_text_shows_what_to_do() -> None:
     assert "\033[" not in text and "\033[31m" in status_text(answer(seen, found), is_colored=True)
 
 
-def answer(seen: ClusterView, found: list[Problem]) -> dict[str, object]:
+def answer(seen: ClusterView, found: list[Problem]) -> ClusterStatus:
     from dataclasses import asdict
 
     shown = [{**asdict(each), "severity": each.severity.name.lower()} for each in found]
-    return {
+    values = {
         "at": 1.8e9,
         "view": asdict(seen),
         "agents": {"known": 3, "by_node": {"m1": {"active": 2, "pending": 1}}},
         "problems": shown,
         "exit_status": exit_status(found),
     }
+    return convert(plain(values), ClusterStatus)
+
+
+def decode_report(values: object) -> NodeReport:
+    return shortened(decode(json.dumps(values).encode(), NodeReport))
 
 
 def test_a_report_travels_whole() -> None:
     sent = report("m1", problems=("one", "two"), events=7, closed="x")
-    assert decode_report(json.loads(json.dumps(encode_report(sent)))) == sent
-    assert decode_report({**encode_report(sent), "of_a_newer_version": 1}) == sent
-    many = decode_report({**encode_report(sent), "problems": ["x" * 9000] * 500})
+    assert decode_report(json.loads(json.dumps(plain(sent)))) == sent
+    assert decode_report({**plain(sent), "of_a_newer_version": 1}) == sent
+    many = decode_report({**plain(sent), "problems": ["x" * 9000] * 500})
     assert len(many.problems) == MAX_PROBLEMS and all(len(text) <= 400 for text in many.problems)
 
 
@@ -222,10 +223,10 @@ def test_a_report_travels_whole() -> None:
 )
 def test_a_report_of_another_shape_is_refused(change: dict[str, object]) -> None:
     with pytest.raises(PeerError):
-        decode_report({**encode_report(report("m1")), **change})
+        decode_report({**plain(report("m1")), **change})
 
 
 @given(st.binary(max_size=200))
 def test_no_bytes_are_taken_for_a_report_by_accident(text: bytes) -> None:
     with pytest.raises(PeerError):
-        decode_report_text(text)
+        decode(text, NodeReport)

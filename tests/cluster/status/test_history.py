@@ -17,6 +17,7 @@ from garrison.cluster.status.history import (
     joined,
 )
 from garrison.ground.errors import PeerError
+from garrison.ground.questions import Document, convert, plain
 
 NOON = 1_800_000_000 // 60
 
@@ -70,7 +71,7 @@ def test_nodes_on_one_line() -> None:
     history.note(reading(0), NOON * 60)
     history.note(reading(7), NOON * 60 + 60)
     series = history.series(NOON, 2)
-    found = joined(NOON, 2, {"m1": History().series(NOON, 2), "m2": series, "m3": None})
+    found = plain(joined(NOON, 2, {"m1": History().series(NOON, 2), "m2": series, "m3": None}))
     assert found["from"] == NOON * 60 and found["step_s"] == 60
     assert [found["nodes"][node]["events"] for node in ("m1", "m2", "m3")] == [
         [None, None],
@@ -84,7 +85,7 @@ def test_nodes_on_one_line() -> None:
 @pytest.mark.parametrize("wrong", [None, [], {}, {"events": [1]}, "text"])
 def test_only_a_history_of_the_right_length_is_taken(wrong: Any) -> None:
     with pytest.raises(PeerError):
-        decode_series(wrong, 2)
+        decode_series(convert(wrong, Document), 2)
     good = History().series(NOON, 2)
     assert decode_series(good, 2) == good
     with pytest.raises(PeerError):

@@ -8,6 +8,7 @@ from typing import Any
 from garrison.cluster.status.history import joined
 from garrison.console.alerts.attacks import MAX_ROWS, most_severe
 from garrison.console.alerts.charts import stacked
+from garrison.ground.questions import plain
 from tests.console.foreign_data import fill
 from tests.console.pages.test_overview import chart, history
 from tests.support.api.played import answer_of, listed
@@ -78,5 +79,5 @@ async def test_events_of_a_node_that_restarted_are_a_gap_and_no_zero(tmp_path: P
 
 
 def test_a_node_that_is_down_has_its_place_in_the_history() -> None:
-    found = joined(100, 2, {"m1": None, "m3": None}, {"m3": 6060.0})
+    found = plain(joined(100, 2, {"m1": None, "m3": None}, {"m3": 6060.0}))
     assert found["nodes"]["m3"]["events"] == [None, None] and found["left"] == {"m3": 6060.0}

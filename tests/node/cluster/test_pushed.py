@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from garrison.cluster.control.server import CALLER
+from garrison.cluster.questions.configuration import CheckConfig
 from garrison.cluster.recovery.plan import restored_version
 from garrison.cluster.settings import commands as config_commands
 from garrison.cluster.settings import serve as pushed_serve
@@ -29,8 +30,10 @@ from garrison.config.home import Home
 from garrison.config.load import load_manager
 from garrison.ground.clock import SystemClock
 from garrison.ground.errors import EngineAway, Refused
+from garrison.ground.questions import decode, encode
 from garrison.ground.tasks import Stop, TaskSet, start
 from tests.support.memory_fabric import Hub
+from tests.support.questions import command, dependencies
 from tests.support.wait import until
 
 OWN = "<ossec_config><alerts><log_alert_level>3</log_alert_level></alerts></ossec_config>"
@@ -50,17 +53,11 @@ class OneNode:
         self.loads: list[int] = []
         self.fault = ""
         self.pushed = self.made(world)
-        deps = SimpleNamespace(
-            home=self.home,
-            config=load_manager(self.home).config,
-            link=self.link,
-            lease=world,
-            presence=world,
-        )
         lease = SimpleNamespace(is_held=lambda: world.holder() == name, holder=world.holder)
-        deps.lease = lease
+        deps = dependencies(self.link, lease, home=self.home, config=load_manager(self.home).config)
         self.commands = ConfigCommands(deps, self.pushed, world.clock)  # type: ignore[arg-type]
-        self.commands.serve_nodes()
+        deps.dispatcher.add(self.commands)
+        self.tool = partial(command, deps.dispatcher, who="ann")
 
     def made(self, world: World) -> PushedConfig:
         return PushedConfig(self.link, self.home, world.clock, self.take)
@@ -73,7 +70,7 @@ class OneNode:
         return load_manager(self.home).config.alerts.log_alert_level
 
     async def push(self, text: str, **more: object) -> Any:
-        return await self.commands.push({"text": text, CALLER: "ann", **more})
+        return await self.tool("config_push", {"text": text, **more})
 
 
 class World:
@@ -154,8 +151,8 @@ def test_a_lost_answer_makes_no_second_version(tmp_path: Path) -> None:
         world.hub.lose_answers("n1", 1)
         assert (await world["n1"].push(SEVEN))["version"] == 1
         world.hub.lose_answers("n1", 1)
-        assert (await world["n2"].commands.rollback({"version": 0}))["version"] == 2
-        assert (await world["n2"].commands.rollback({"version": 0}))["changed"] is False
+        assert (await world["n2"].tool("config_rollback", {"version": 0}))["version"] == 2
+        assert (await world["n2"].tool("config_rollback", {"version": 0}))["changed"] is False
         assert world.levels() == [3, 3, 3] and len(await world.versions()) == 2
 
     live(tmp_path, story)
@@ -165,14 +162,14 @@ def test_rollback_given_again_does_not_go_further(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         for text in (SEVEN, NINE):
             await world["n1"].push(text)
-        first = await world["n2"].commands.rollback({CALLER: "ann"})
-        second = await world["n3"].commands.rollback({CALLER: "ann"})
+        first = await world["n2"].tool("config_rollback", {})
+        second = await world["n3"].tool("config_rollback", {})
         assert (first["version"], first["changed"], second["changed"]) == (3, True, False)
         assert world.levels() == [7, 7, 7]
-        assert (await world["n1"].commands.show({}))["back_to"] == 1
+        assert (await world["n1"].tool("config_show", {}))["back_to"] == 1
         for wrong in (77, "1", True, None, -1):
-            with pytest.raises(Refused, match="no version"):
-                await world["n1"].commands.rollback({"version": wrong})
+            with pytest.raises(Refused, match=r"no version|'version': Expected int"):
+                await world["n1"].tool("config_rollback", {"version": wrong})
 
     live(tmp_path, story)
 
@@ -276,11 +273,11 @@ def test_only_the_master_writes(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         check = world["n2"].commands._check
 
-        async def loses_office(given: Mapping[str, Any]) -> dict[str, Any]:
+        async def loses_office(data: bytes) -> bytes:
             world.master = "n2"
-            return await check(given)
+            return encode(await check(decode(data, CheckConfig)))
 
-        world.hub.link("n2").serve("config_check", config_commands.as_call(loses_office))
+        world.hub.link("n2").serve("config_check", loses_office)
         assert (await world["n3"].push(SEVEN))["version"] == 1
         assert [version.number for version in await world.versions()] == [1], "n1 wrote nothing"
 
@@ -364,7 +361,7 @@ def test_entries_of_another_shape_are_passed_over(tmp_path: Path) -> None:
         await bucket.put("../etc/passwd", encode_version(ConfigVersion(number=1, text=NINE, who="x", at=1.0)))
         await world["n1"].push(SEVEN)
         assert world.levels() == [7, 7, 7]
-        assert [row["number"] for row in await world["n2"].commands.history({})] == [1]
+        assert [row["number"] for row in await world["n2"].tool("config_history", {})] == [1]
 
     live(tmp_path, story)
 

@@ -39,8 +39,8 @@ from garrison.config.model import RulesetConfig
 from garrison.fabric.dispatcher import Gathered, gather_answers
 from garrison.fabric.link import NodeAway
 from garrison.ground.clock import Clock
-from garrison.ground.errors import Fault, GarrisonError, Refused
-from garrison.ground.questions import TABLE, A, Question, answer_type, convert, plain
+from garrison.ground.errors import FabricError, Fault, PeerError, Refused
+from garrison.ground.questions import TABLE, A, Question, answer_type, plain
 from garrison.ground.tasks import Stop, TaskSet
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
@@ -48,6 +48,7 @@ from garrison.search.messages import CountAlerts, CountedAlerts, FindAlerts, Fou
 from garrison.search.stream_serve import AlertStream
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.memory_fabric import Hub
+from tests.support.questions import arguments_of, filled
 
 CHEAP = 4
 """The cost of a password's hash, as a power of two: with the usual one, hashing is half of what a test of the API
@@ -135,9 +136,8 @@ class PlayedCluster:
 
     async def ask(self, node: str, question: Question[A]) -> A:
         """Return the answer of `node`, which may be this one. Errors: `Refused`, `NodeAway`, `FabricError`."""
-        name, given = TABLE[type(question)].name, plain(question)
-        self.asked.append((node, name, given))
-        return convert(plain(self._answer(name, {**given, "node": node})), answer_type(question))
+        self.asked.append((node, TABLE[type(question)].name, arguments_of(question)))
+        return self._answer(question, node=node)
 
     async def ask_all(self, nodes: Sequence[str], question: Question[A]) -> Gathered[A]:
         """Ask several nodes at once."""
@@ -145,33 +145,11 @@ class PlayedCluster:
 
     async def do(self, question: Question[A], who: str, *, is_noted: bool = True) -> A:
         """Run a command of the tools for `who`. A change is recorded in the journal unless `is_noted` is False."""
-        found = await self.do_named(TABLE[type(question)].name, plain(question), who, is_noted=is_noted)
-        return convert(plain(found), answer_type(question))
+        self.done.append((TABLE[type(question)].name, arguments_of(question), who))
+        return self._answer(question)
 
-    async def ask_named(
-        self, node: str, question: str, given: Mapping[str, Any], within_s: float = 10.0
-    ) -> Any:
-        self.asked.append((node, question, dict(given)))
-        return self._answer(question, given)
-
-    async def ask_all_named(
-        self, nodes: Sequence[str], question: str, given: Mapping[str, Any], within_s: float = 10.0
-    ) -> dict[str, Any]:
-        found: dict[str, Any] = {}
-        for node in nodes:
-            try:
-                found[node] = await self.ask_named(node, question, {**given, "node": node})
-            except GarrisonError as error:
-                found[node] = error
-        return found
-
-    async def do_named(
-        self, command: str, given: Mapping[str, Any], who: str, *, is_noted: bool = True
-    ) -> Any:
-        self.done.append((command, dict(given), who))
-        return self._answer(command, given)
-
-    def _answer(self, name: str, given: Mapping[str, Any]) -> Any:
+    def _answer(self, question: Question[Any], **more: str) -> Any:
+        name, given = TABLE[type(question)].name, more | plain(question)
         if name not in self.answers:
             raise NodeAway(f"nobody plays {name}")
         answer = self.answers[name]
@@ -179,7 +157,10 @@ class PlayedCluster:
             answer = answer(given)
         if isinstance(answer, Exception):
             raise answer
-        return answer
+        try:
+            return filled(answer, answer_type(question))
+        except PeerError as error:
+            raise FabricError(f"the node sent an invalid answer: {error}") from error
 
     async def note(self, kind: str, about: str, who: str) -> None:
         self.notes.append((kind, about, who))

@@ -10,8 +10,10 @@ from pathlib import Path
 from typing import Any
 
 from garrison.cluster.control.client import SOCKET
-from garrison.cluster.control.server import CALLER, ControlServer
+from garrison.cluster.control.server import ControlServer
+from garrison.ground.questions import TABLE, Question, answer_type, plain
 from garrison.ground.tasks import Stop
+from tests.support.questions import filled, kind_named
 from tests.support.wait import until
 
 
@@ -23,22 +25,19 @@ def answering(home: Path, answers: Mapping[str, Any]) -> Iterator[list[tuple[str
     loop = asyncio.new_event_loop()
     stops: list[Stop] = []
 
-    def command(name: str) -> Any:
-        async def answer(arguments: Mapping[str, Any]) -> Any:
-            asked.append((name, {key: value for key, value in arguments.items() if key != CALLER}))
-            prepared = answers[name]
-            if callable(prepared):
-                prepared = prepared(arguments)
-            if isinstance(prepared, Exception):
-                raise prepared
-            return prepared
-
-        return answer
+    async def answer(question: Question[Any], who: str) -> Any:
+        name, arguments = TABLE[type(question)].name, plain(question)
+        arguments.pop("asked_by", None)
+        asked.append((name, arguments))
+        prepared = answers[name](arguments) if callable(answers[name]) else answers[name]
+        if isinstance(prepared, Exception):
+            raise prepared
+        return filled(prepared, answer_type(question))
 
     async def live() -> None:
         stop = Stop()
         stops.append(stop)
-        server = ControlServer(home / SOCKET, {name: command(name) for name in answers})
+        server = ControlServer(home / SOCKET, {name: kind_named(name) for name in answers}, answer)
         running = asyncio.get_running_loop().create_task(server.run(stop))
         await until((home / SOCKET).exists)
         ready.set()

@@ -76,7 +76,7 @@ class Hub(Node):
         return self.acceptor_pool._claims.holder(identity)
 
     def pid(self, number: int) -> int:
-        pid = self.acceptor_pool.rows()[number]["pid"]
+        pid = self.acceptor_pool.rows()[number].pid
         assert isinstance(pid, int)
         return pid
 
@@ -331,8 +331,8 @@ def test_an_acceptor_that_is_killed_takes_nobody_else_along(
         await until(lambda: sorted(hub.texts()) == sorted(b"of " + each.encode() for each in others))
         for identity in there:
             stocks[identity] = await hub.connect(hub.known[identity])
-        await until(lambda: hub.acceptor_pool.rows()[0]["open"])
-        assert hub.acceptor_pool.rows()[0]["starts"] == 2 and hub.acceptor_pool.connected() == len(CROWD)
+        await until(lambda: hub.acceptor_pool.rows()[0].open)
+        assert hub.acceptor_pool.rows()[0].starts == 2 and hub.acceptor_pool.connected() == len(CROWD)
         await hub.connect(WEB, lambda number: number == 0)
 
     scene(play, tmp_path)
@@ -467,7 +467,7 @@ def test_who_is_moved_or_drained_finds_every_door_shut(tmp_path: Path) -> None:
         await until(is_shut)
         await until(lambda: not hub.acceptor_pool.listening.is_set())
         os.kill(hub.pid(1), signal.SIGKILL)
-        await until(lambda: hub.acceptor_pool.rows()[1]["starts"] == 2)
+        await until(lambda: hub.acceptor_pool.rows()[1].starts == 2)
         assert await is_shut(), "a restarted acceptor knows the reason"
         hub.acceptor_pool.take_agents("drained")
         await until(hub.acceptor_pool.listening.is_set)

@@ -17,6 +17,8 @@ from garrison.api.http.errors import failure, malformed
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.api.security.rights import Facts
+from garrison.cluster.questions.agents import AddAgent, RemoveAgent
+from garrison.cluster.questions.groups import AssignGroup, UnassignGroup
 from garrison.ground.errors import Refused
 
 Answer = dict[str, Any]
@@ -35,46 +37,39 @@ OUT_OF_GROUP = result_texts("agents", "were removed from the group")
 async def add(call: Call, api: Api) -> Answer:
     """Add an agent. It replaces an existing one only when `force` allows it."""
     force = items.force_of(call.body) if "force" in call.body else None
-    more = {"force": force} if force is not None else {}
-    return await _add(call, api, call.body["name"], call.body.get("ip", "any"), **more)
+    return await _add(call, api, AddAgent(call.body["name"], call.body.get("ip", "any"), force=force))
 
 
 async def add_quick(call: Call, api: Api) -> Answer:
     """Add an agent that may connect from any address."""
-    return await _add(call, api, call["agent_name"], "any")
+    return await _add(call, api, AddAgent(call["agent_name"]))
 
 
 async def insert(call: Call, api: Api) -> Answer:
     """Add an agent with a given id and key. It may replace an existing one."""
-    more: dict[str, Any] = {}
-    force = items.force_of(call.body)
-    if (identity := call.body.get("id")) is not None:
-        more["id"] = identity
-    if (secret := call.body.get("key")) is not None:
-        if len(secret) < 64:
-            raise failure(1709)
-        more["key"] = secret
-    if force is not None:
-        more["force"] = force
-    return await _add(call, api, call.body["name"], call.body.get("ip", "any"), **more)
+    body, force = call.body, items.force_of(call.body)
+    if (key := body.get("key")) is not None and len(key) < 64:
+        raise failure(1709)
+    return await _add(call, api, AddAgent(body["name"], body.get("ip", "any"), body.get("id"), key, force))
 
 
-async def _add(call: Call, api: Api, name: str, ip: str, **more: Any) -> Answer:
+async def _add(call: Call, api: Api, question: AddAgent) -> Answer:
+    name, ip = question.name, question.ip
     call.rights.demand("agent:create")
     if len(name) > MAX_NAME:
         raise failure(1738, f"the name has {len(name)} characters; {MAX_NAME} are allowed")
     if ip != "any" and not _is_address(ip):
         raise failure(1706, f"'{ip[:60]}' is neither an address nor a network nor any")
     try:
-        made = await api.cluster.do_named("add_agent", {"name": name, "ip": ip, **more}, call.who)
+        made = await api.cluster.do(question, call.who)
     except Refused as error:
         code = REGISTRY_CODES.get(error.code, error.code)
         if error.code == 9005:
             code = 1705 if name == api.cluster.host_name else 0
         raise (failure(code, error.message) if code else malformed(f"name: {error.message}")) from error
-    agent = api.agents.agent(made["id"])
+    agent = api.agents.agent(made.id)
     address = agent.ip if agent is not None else ip
-    return envelope.data_result({"id": made["id"], "key": key_text(made["id"], name, address, made["key"])})
+    return envelope.data_result({"id": made.id, "key": key_text(made.id, name, address, made.key)})
 
 
 def _is_address(text: str) -> bool:
@@ -104,9 +99,8 @@ async def delete(call: Call, api: Api) -> Answer:
                     "the agent does not have one of the states, the age or the properties asked for",
                 )
             else:
-                given = {"id": identity, "purge": call["purge"]}
                 try:
-                    await api.cluster.do_named("remove_agent", given, call.who, is_noted=False)
+                    await api.cluster.do(RemoveAgent(identity, call["purge"]), call.who, is_noted=False)
                     gone.append(identity)
                 except Refused as error:
                     failures.add(identity, REGISTRY_CODES.get(error.code, 1757))
@@ -140,9 +134,9 @@ async def _assign(
     if row.is_manager:
         failures.add(row.agent.id, 1703)
         return False
-    options = {"id": row.agent.id, "group": group, "replace": call["force_single_group"]}
+    question = AssignGroup(row.agent.id, group, call["force_single_group"])
     try:
-        await api.cluster.do_named("assign_group", options, call.who, is_noted=is_noted)
+        await api.cluster.do(question, call.who, is_noted=is_noted)
     except Refused as error:
         failures.add(row.agent.id, error.code if error.code in (1701, 1737, 1751, 1752) else 1752)
         return False
@@ -187,8 +181,7 @@ async def _unassign(call: Call, api: Api, row: AgentRow, group: str, *, is_noted
     if groups == ("default",):
         return 1745
     try:
-        options = {"id": row.agent.id, "group": group}
-        await api.cluster.do_named("unassign_group", options, call.who, is_noted=is_noted)
+        await api.cluster.do(UnassignGroup(row.agent.id, group), call.who, is_noted=is_noted)
     except Refused as error:
         return error.code if error.code in (1701, 1734) else 1734
     return 0

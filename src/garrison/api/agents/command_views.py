@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any
+
+from msgspec.structs import replace
 
 from garrison.api.agents.bulk_changes import recorded
 from garrison.api.agents.items import MANAGER_ID, AgentRow
@@ -17,13 +19,20 @@ from garrison.api.http.formats import version_of
 from garrison.api.http.routes import Call
 from garrison.api.nodes.statistics import DAEMONS
 from garrison.api.ports import Api
-from garrison.cluster.journal.changes import Kind, response_of
+from garrison.api.questions import ShowDaemonFigures, ShowLiveConfiguration
+from garrison.cluster.journal.entries import ORDER_KINDS, response_of
+from garrison.cluster.questions.agents import (
+    AskAgent,
+    OrderResponse,
+    OrderToAgents,
+    ReconnectAgents,
+    RestartAgents,
+)
 from garrison.ground.batches import batched
 from garrison.ground.errors import FabricError, Refused
 
 Answer = dict[str, Any]
 
-NO_ARGUMENTS: Mapping[str, Any] = {}
 MAX_AGENTS_PER_COMMAND = 5000
 """Agents in one command. Half of it sends twice as many commands; twice as many lose more of the journal when the
 node fails."""
@@ -68,49 +77,38 @@ _MODULES = {
 
 FIRST_WITH_STATISTICS = (4, 2, 0)
 
-RESTART: tuple[str, Kind] = "restart_agent", "agents restarted"
-RECONNECT: tuple[str, Kind] = "reconnect_agent", "agents reconnected"
-RESPOND: tuple[str, Kind] = "order_response", "response sent"
-"""Each command with its name in the journal."""
-
 
 async def restart_many(call: Call, api: Api) -> Answer:
     """Restart several or all agents."""
-    return await _send_to_many(call, api, RESTART, "agent:restart")
+    return await _send_to_many(call, api, RestartAgents(), "agent:restart")
 
 
 async def reconnect_many(call: Call, api: Api) -> Answer:
     """Make several or all agents reconnect."""
-    return await _send_to_many(call, api, RECONNECT, "agent:reconnect")
+    return await _send_to_many(call, api, ReconnectAgents(), "agent:reconnect")
 
 
-async def _send_to_many(call: Call, api: Api, named_command: tuple[str, Kind], action: str) -> Answer:
+async def _send_to_many(call: Call, api: Api, order: OrderToAgents, action: str) -> Answer:
     given, failures = call["agents_list"], Failures()
     rows = selected(call, api, action, given, failures)
-    done = await _send(call, api, named_command, rows, failures)
+    done = await _send(call, api, order, rows, failures)
     return envelope.list_result(done, failures if given else Failures(), SENT)
 
 
 async def _send(
-    call: Call,
-    api: Api,
-    named_command: tuple[str, Kind],
-    rows: Sequence[AgentRow],
-    failures: Failures,
-    arguments: Mapping[str, Any] = NO_ARGUMENTS,
+    call: Call, api: Api, order: OrderToAgents, rows: Sequence[AgentRow], failures: Failures
 ) -> list[str]:
     """Send the command to the active agents and return their ids. Codes 1703, 1707."""
-    command, kind = named_command
     active = []
     for row in rows:
         if row.state == "active" and not row.is_manager:
             active.append(row.agent.id)
         else:
             failures.add(row.agent.id, 1703 if row.is_manager else 1707)
-    async with recorded(call, api, kind, response_of(arguments)) as done:
+    async with recorded(call, api, ORDER_KINDS[type(order)], response_of(order)) as done:
         for some in batched(active, MAX_AGENTS_PER_COMMAND):
-            answer = await api.cluster.do_named(command, {"ids": some, **arguments}, call.who, is_noted=False)
-            reached = set(answer["reached"])
+            answer = await api.cluster.do(replace(order, ids=some), call.who, is_noted=False)
+            reached = set(answer.reached)
             done += [identity for identity in some if identity in reached]
     for identity in set(active).difference(done):
         failures.add(identity, 1707)
@@ -128,8 +126,8 @@ async def respond(call: Call, api: Api) -> Answer:
             "agents_list: 'all' is not of the form 'numbers'; leave the parameter out for all agents"
         )
     rows = selected(call, api, "active-response:command", () if "all" in given else given, failures)
-    arguments = {"response": name, "arguments": words, "alert": call.body.get("alert", {"data": {}})}
-    done = await _send(call, api, RESPOND, rows, failures, arguments)
+    order = OrderResponse(name, words, call.body.get("alert", {"data": {}}))
+    done = await _send(call, api, order, rows, failures)
     return envelope.list_result(done, failures if given and "all" not in given else Failures(), SENT)
 
 
@@ -138,7 +136,7 @@ async def restart_one(call: Call, api: Api) -> Answer:
     identity, failures = call["agent_id"], Failures()
     call.rights.demand("agent:restart", facts_of(api, identity))
     rows = selected(call, api, "agent:restart", [identity], failures)
-    return envelope.list_result(await _send(call, api, RESTART, rows, failures), failures, SENT)
+    return envelope.list_result(await _send(call, api, RestartAgents(), rows, failures), failures, SENT)
 
 
 async def restart_group(call: Call, api: Api) -> Answer:
@@ -149,7 +147,7 @@ async def restart_group(call: Call, api: Api) -> Answer:
         raise failure(1710, f"there is no group '{group}'")
     members = [row.agent.id for row in visible(call, all_rows(api)[1:]) if group in row.agent.groups]
     rows = selected(call, api, "agent:restart", members, failures) if members else []
-    return envelope.list_result(await _send(call, api, RESTART, rows, Failures()), failures, SENT)
+    return envelope.list_result(await _send(call, api, RestartAgents(), rows, Failures()), failures, SENT)
 
 
 async def restart_node(call: Call, api: Api) -> Answer:
@@ -161,7 +159,7 @@ async def restart_node(call: Call, api: Api) -> Answer:
         return envelope.list_result([], failures, SENT)
     rows = selected(call, api, "agent:restart", (), Failures())
     own = [row for row in rows if row.status.node == node and not row.is_manager]
-    return envelope.list_result(await _send(call, api, RESTART, own, Failures()), None, SENT)
+    return envelope.list_result(await _send(call, api, RestartAgents(), own, Failures()), None, SENT)
 
 
 async def uninstall(call: Call, api: Api) -> Answer:
@@ -182,8 +180,8 @@ async def live_config(call: Call, api: Api) -> Answer:
     row = required_row(call, api, "agent:read", call["agent_id"])
     demand_pair(component, configuration)
     if row.is_manager:
-        given = {"component": component, "configuration": configuration}
-        return envelope.data_result(await api.cluster.ask_named(api.cluster.name, "live_config", given))
+        question = ShowLiveConfiguration(component, configuration)
+        return envelope.data_result(await api.cluster.ask(api.cluster.name, question))
     if row.state != "active":
         raise failure(1740)
     if component not in _MODULES:
@@ -194,9 +192,8 @@ async def live_config(call: Call, api: Api) -> Answer:
 
 async def _answer(api: Api, call: Call, identity: str, target: str, question: str) -> str:
     """The agent's answer unchanged; error 1117 without an answer."""
-    given = {"id": identity, "target": target, "payload": question}
     try:
-        return str((await api.cluster.do_named("request_agent", given, call.who))["answer"])
+        return (await api.cluster.do(AskAgent(identity, target, question), call.who)).answer
     except (FabricError, Refused) as error:
         raise failure(1117, f"the agent did not answer: {error}") from error
 
@@ -258,8 +255,7 @@ async def _statistics(api: Api, call: Call, identity: str, component: str) -> An
 
 async def _own_collector_statistics(api: Api) -> Answer:
     """The statistics of this node's log collector, which reads no files."""
-    given = {"daemons_list": [DAEMONS[0]]}
-    daemon = (await api.cluster.ask_named(api.cluster.name, "daemon_stats", given))["items"][0]
+    daemon = (await api.cluster.ask(api.cluster.name, ShowDaemonFigures(DAEMONS[:1]))).items[0]
     began, now = (daemon[name].replace("+00:00", "Z") for name in ("uptime", "timestamp"))
     return {
         "global": {"start": began, "end": now, "files": []},

@@ -17,6 +17,7 @@ from garrison.api.http.listing import list_page, shape_of
 from garrison.api.http.parameters import list_options
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
+from garrison.cluster.questions.groups import AddGroup, RemoveGroup
 from garrison.config.agent_conf import ForbiddenCommands, check
 from garrison.config.xml import decode_xml
 from garrison.config.xml_json import agent_blocks
@@ -61,7 +62,7 @@ async def add(call: Call, api: Api) -> Answer:
     call.rights.demand("group:create")
     if name in RESERVED:
         raise failure(1713, f"'{name}' is the name of a file in the folder that holds the groups")
-    await api.cluster.do_named("add_group", {"group": name}, call.who)
+    await api.cluster.do(AddGroup(name), call.who)
     return envelope.message_result(f"The group {name} was made")
 
 
@@ -77,7 +78,7 @@ async def delete(call: Call, api: Api) -> Answer:
         try:
             if name == "default":
                 raise Refused("", 1712)
-            await api.cluster.do_named("remove_group", {"group": name}, call.who)
+            await api.cluster.do(RemoveGroup(name), call.who)
             done.append(name)
         except Refused as error:
             failures.add(name, error.code if error.code in (1710, 1712) else 1757)

@@ -16,6 +16,7 @@ from garrison.api.http.formats import moment
 from garrison.api.http.listing import ListShape, ValueCache
 from garrison.api.http.query import FieldKind
 from garrison.api.security.rights import Facts
+from garrison.cluster.questions.agents import ReplaceAfter
 from garrison.ground import version
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
@@ -283,7 +284,7 @@ def members_of(tally: Mapping[tuple[Any, ...], int]) -> dict[str, int]:
     return dict(sorted(found.items()))
 
 
-def force_of(body: Mapping[str, Any]) -> dict[str, int] | None:
+def force_of(body: Mapping[str, Any]) -> ReplaceAfter | None:
     """The option `force` in the format of the registry's command; None when it is off."""
     force = body.get("force", {})
     disconnected = force.get("disconnected_time", {})
@@ -291,4 +292,6 @@ def force_of(body: Mapping[str, Any]) -> dict[str, int] | None:
     if not force.get("enabled", True):
         return None
     disconnected_s = formats.seconds_of(times[0]) if disconnected.get("enabled", True) else 0
-    return {"disconnected_time_s": disconnected_s, "after_registration_time_s": formats.seconds_of(times[1])}
+    return ReplaceAfter(
+        disconnected_time_s=disconnected_s, after_registration_time_s=formats.seconds_of(times[1])
+    )

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import json
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict
 from typing import Any
 
@@ -12,30 +11,21 @@ from garrison.analysis.compile import compile_program
 from garrison.analysis.parsed_files import PARSED
 from garrison.analysis.program import Program
 from garrison.analysis.source import Source
-from garrison.api.backend.answers_serve import ApiAnswers
 from garrison.api.ports import NodeDetails
+from garrison.api.questions import ChangeSharedFile, RunLogTest
 from garrison.api.ruleset.items import malformed_line
 from garrison.cluster import roles as membership
-from garrison.cluster.commands import CommandDependencies, as_call
-from garrison.cluster.control import arguments
-from garrison.cluster.control.arguments import Arguments
-from garrison.cluster.control.master_only import MasterOnly
-from garrison.cluster.control.server import CALLER, Command
-from garrison.cluster.journal.changes import Kind as Noted
+from garrison.cluster.commands import CommandDependencies
+from garrison.cluster.journal.commands import JournalCommands
 from garrison.cluster.status.known_nodes import KnownNode
-from garrison.fabric.dispatcher import Gathered
-from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, Fault, GarrisonError, PeerError, Refused, RuleError
+from garrison.fabric.dispatcher import handler
+from garrison.ground.errors import Fault, PeerError, Refused, RuleError
 from garrison.ground.garbage import no_collection
 from garrison.ground.log import printable
-from garrison.ground.questions import TABLE, A, Question, answer_type, convert, plain
+from garrison.ground.questions import A, Acknowledged, Question, encode
 from garrison.pipeline.logtest import BadRequest, Process, read_request
 from garrison.pipeline.logtest_server import LogTestServer
 from garrison.shared.manifest import kind_of
-
-QUESTION, FILE_HERE = "api_question", "change_file_here"
-FILE_WITHIN_S = 60.0
-"""Half of it fails for large rulesets, which the master compiles first; twice as long holds callers of a hung master."""
 
 CHANGEABLE = frozenset({"groups", "rules", "decoders", "lists"})
 
@@ -46,25 +36,16 @@ class ApiCluster:
     def __init__(
         self,
         parts: CommandDependencies,
-        commands: Mapping[str, Command],
-        unnoted: Mapping[str, Command],
-        answers: ApiAnswers,
-        clock: Clock,
+        journal: JournalCommands,
         read_with: Callable[[str, bytes | None], Source],
-        note: Callable[[Noted, str, str], Awaitable[None]],
         logtest: LogTestServer | None,
     ) -> None:
-        """`unnoted` holds the same commands without their journal entries.
-
-        `read_with` returns the ruleset's source with one file replaced, or without it (None).
-        """
+        """`read_with` returns the ruleset's source with one file replaced, or without it (None)."""
         self._parts = parts
-        self._commands = commands
-        self._unnoted = unnoted
-        self._answers = answers
-        self._master = MasterOnly(parts.link, parts.lease, clock)
+        self._journal = journal
         self._read_with = read_with
-        self._note = note
+        self.note = journal.note
+        self.ask, self.ask_all = parts.dispatcher.ask, parts.dispatcher.ask_all
         self._logtest = logtest
         self._checking = asyncio.Lock()
         cluster = parts.config.cluster
@@ -72,11 +53,6 @@ class ApiCluster:
         self.host_name = parts.host_name
         self.cluster_name = cluster.name
         self.is_cluster = cluster.present and not cluster.disabled
-
-    def serve_nodes(self) -> None:
-        """Register the calls that other nodes may make."""
-        self._parts.link.serve(QUESTION, self._answers.call)
-        self._parts.link.serve(FILE_HERE, as_call(self._change_file_here))
 
     def host_of(self, node: str) -> str:
         """The host name of a live node; the node's own name when the host name is not known."""
@@ -106,56 +82,9 @@ class ApiCluster:
         """The nodes that belong to the cluster but do not run."""
         return self._parts.known_nodes.absent()
 
-    async def ask(self, node: str, question: Question[A]) -> A:
-        """Return the answer of `node`, which may be this one. Errors: `Refused`, `NodeAway`, `FabricError`."""
-        return await self._parts.dispatcher.ask(node, question)
-
-    async def ask_all(self, nodes: Sequence[str], question: Question[A]) -> Gathered[A]:
-        """Ask several nodes at once."""
-        return await self._parts.dispatcher.ask_all(nodes, question)
-
     async def do(self, question: Question[A], who: str, *, is_noted: bool = True) -> A:
         """Run a command of the tools for `who`. A change is recorded in the journal unless `is_noted` is False."""
-        found = await self.do_named(TABLE[type(question)].name, plain(question), who, is_noted=is_noted)
-        return convert(plain(found), answer_type(question))
-
-    async def ask_named(
-        self, node: str, question: str, given: Mapping[str, Any], within_s: float = 10.0
-    ) -> Any:
-        """Send a question to the node and return its answer."""
-        if node == self.name:
-            return await self._answers.answer(question, given)
-        data = json.dumps({"question": question, "given": dict(given)}).encode()
-        answer = await self._parts.link.call(node, QUESTION, data, within_s)
-        try:
-            return json.loads(answer)
-        except (ValueError, RecursionError) as error:
-            raise FabricError(f"the answer of node {printable(node)} is not JSON") from error
-
-    async def ask_all_named(
-        self, nodes: Sequence[str], question: str, given: Mapping[str, Any], within_s: float = 10.0
-    ) -> dict[str, Any]:
-        """The answers of several nodes, or their errors."""
-
-        async def one(node: str) -> Any:
-            try:
-                return await self.ask_named(node, question, given, within_s)
-            except GarrisonError as error:
-                return error
-
-        found = await asyncio.gather(*(one(node) for node in nodes))
-        return dict(zip(nodes, found, strict=True))
-
-    async def do_named(
-        self, command: str, given: Mapping[str, Any], who: str, *, is_noted: bool = True
-    ) -> Any:
-        """Run a command of the tools and record it in the journal."""
-        commands = self._commands if is_noted else self._unnoted
-        return await commands[command]({**given, CALLER: who})
-
-    async def note(self, kind: Noted, about: str, who: str) -> None:
-        """Record a change in the journal."""
-        await self._note(kind, about, who)
+        return await (self._journal if is_noted else self._parts.dispatcher).run(question, who)
 
     # -- files --------------------------------------------------------------------------------------------------------
 
@@ -174,24 +103,23 @@ class ApiCluster:
     ) -> None:
         """Change the file on all nodes. The content travels through the engine, and its digest goes to the master."""
         digest = None if content is None else await self._parts.shared.changes.put_content(content)
-        given = {"path": path, "digest": digest, "wanted": " ".join(wanted), CALLER: who}
-        await self._master.do(FILE_HERE, given, self._change_file_here, FILE_WITHIN_S)
+        await self._parts.dispatcher.ask_master(
+            ChangeSharedFile(path, digest, " ".join(wanted), asked_by=who)
+        )
         await self.note("file removed" if content is None else "file changed", path, who)
 
-    async def _change_file_here(self, given: Arguments) -> Any:
-        self._master.require_master()
-        path = arguments.text(given, "path", most=500)
-        digest = arguments.text(given, "digest", most=64, default="") or None
-        wanted = arguments.text(given, "wanted", most=4096, default="")
+    @handler
+    async def _change_file(self, asked: ChangeSharedFile) -> Acknowledged:
+        self._parts.dispatcher.require_master()
+        path, digest, wanted, who = asked.path, asked.digest or None, asked.wanted, asked.asked_by
         kind = kind_of(path)
         if kind not in CHANGEABLE:
             raise Refused(f"{printable(path)} is not a file that the API changes", 1006)
         content = None if digest is None else await self._parts.shared.changes.content_of(digest)
         async with self._checking:
             await asyncio.to_thread(self._check_loads, kind, path, content)
-        who = arguments.text(given, CALLER, most=128, default="")
         await self._parts.shared.changes.change_file(path, digest, wanted.split(" ") if wanted else (), who)
-        return {}
+        return Acknowledged()
 
     def _check_loads(self, kind: str, path: str, content: bytes | None) -> None:
         """Raise `Refused` when this content adds errors to the ruleset. Errors that it already has do not count."""
@@ -251,9 +179,8 @@ class ApiCluster:
 
 def _process(parameters: Mapping[str, Any]) -> Process:
     """Build the log test's request for one log."""
-    asked = {"command": "log_processing", "parameters": dict(parameters)}
     try:
-        request = read_request(json.dumps(asked).encode())
+        request = read_request(encode(RunLogTest("log_processing", dict(parameters))))
     except BadRequest as error:
         raise Refused(error.message, 7000) from error
     assert isinstance(request, Process)

@@ -9,14 +9,13 @@ from typing import Any
 from garrison.analysis.source import Source
 from garrison.api.http.settings import ApiSettings
 from garrison.api.nodes.statistics import NodeHours
-from garrison.cluster.control.arguments import Arguments
+from garrison.api.questions import ItemList
+from garrison.cluster.questions.nodes import OwnStatus, ReloadOutcome
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.ground.clock import Clock
 from garrison.pipeline.logtest_server import LogTestServer
 from garrison.shared.sync import SharedFiles
-
-Question = Callable[[Arguments], Awaitable[Any]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,13 +30,13 @@ class AnswerDependencies:
     shared: SharedFiles
     logtest: LogTestServer | None
     hours: NodeHours
-    status: Callable[[], Mapping[str, Any]]
+    status: Callable[[], OwnStatus]
     figures: Callable[[], Awaitable[Mapping[str, Any]]]
-    reload: Callable[[], Awaitable[Mapping[str, Any]]]
+    reload: Callable[[], Awaitable[ReloadOutcome]]
     read_ruleset: Callable[[], Source]
     restart: Callable[[], None]
 
 
-def items_answer(found: list[Any]) -> dict[str, Any]:
+def items_answer(found: list[Any]) -> ItemList:
     """The answer that holds a whole list."""
-    return {"items": found, "total": len(found)}
+    return ItemList(found, len(found))

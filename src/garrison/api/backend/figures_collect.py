@@ -4,32 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import Any
 
 from garrison.alerts.tally import BOUNDS_S, AlertCounts
 from garrison.cluster.commands import CommandDependencies
+from garrison.cluster.questions.nodes import OwnStatus
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError
 from garrison.ground.log import LevelCounter
+from garrison.ground.questions import plain
 from garrison.registry.statuses.model import by_state
 
 LAG_WITHIN_S = 1.0
 """Half of it leaves the lag out on slow lines; twice as long delays the metrics while the engine hangs."""
-
-STATUS_FIELDS = (
-    "waiting",
-    "events",
-    "unjudged",
-    "failed",
-    "unfinished",
-    "lost",
-    "rules",
-    "parts",
-    "forgotten",
-    "responses",
-)
-"""Fields that are copied from the node's status."""
 
 
 class NodeFigures:
@@ -38,7 +26,7 @@ class NodeFigures:
     def __init__(
         self,
         parts: CommandDependencies,
-        status: Callable[[], Mapping[str, Any]],
+        status: Callable[[], OwnStatus],
         alerts: Callable[[], AlertCounts],
         waiting_bytes: Callable[[], int],
         clock: Clock,
@@ -67,20 +55,20 @@ class NodeFigures:
         parts, status, alerts = self._parts, self._status(), self._alerts()
         is_connected = parts.link.is_connected()
         return {
-            **{name: status[name] for name in STATUS_FIELDS},
+            **plain(status),
             "uptime_s": self._clock.monotonic() - self._started_at,
-            "ready": int(status["ready"]),
+            "ready": int(status.ready),
             "is_master": int(parts.lease.is_held()),
             "lease_changes": self._changes,
             "engine": int(is_connected),
             "takes_writes": int(is_connected and parts.link.takes_writes()),
             "engine_lag": await self._lag() if is_connected else {},
-            "connections": status["agents"],
+            "connections": status.agents,
             "agents_by_status": by_state(parts.status_table.all(), parts.registry.count()),
             "alerts_by_level": {str(level): count for level, count in enumerate(alerts.levels) if level},
             "latency": {"bounds_s": list(BOUNDS_S), "counts": list(alerts.waits), "sum_s": alerts.waited_s},
             "waiting_bytes": self._waiting_bytes(),
-            "problems": len(status["problems"]),
+            "problems": len(status.problems),
             "logged": {level: self._logged.counts[level] for level in ("warning", "error", "critical")},
         }
 

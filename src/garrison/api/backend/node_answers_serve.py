@@ -11,13 +11,28 @@ import uuid
 from pathlib import Path
 from typing import Any
 
-from garrison.api.backend.dependencies import AnswerDependencies, Question, items_answer
+from garrison.api.backend.dependencies import AnswerDependencies, items_answer
 from garrison.api.http.listing import ListOptions, list_page
 from garrison.api.nodes import log_lines
-from garrison.cluster.control.arguments import Arguments
+from garrison.api.questions import (
+    DescribeManager,
+    DigestRuleset,
+    ItemList,
+    ListDaemons,
+    Readiness,
+    ReadLog,
+    ReloadManager,
+    RestartManager,
+    RunLogTest,
+    ShowApiSettings,
+    ShowReadiness,
+    SummarizeLog,
+)
 from garrison.config.uploaded import MAX_SHOWN_FAULTS, short_text
+from garrison.fabric.dispatcher import handler
 from garrison.ground import version
 from garrison.ground.errors import ConfigError, Refused
+from garrison.ground.questions import Acknowledged, Document, convert, encode, plain
 from garrison.pipeline import logtest
 from garrison.pipeline.logtest import BadRequest
 
@@ -26,7 +41,6 @@ SERVICES = (
     "wazuh-logcollector wazuh-maild wazuh-remoted wazuh-reportd wazuh-syscheckd wazuh-clusterd wazuh-modulesd wazuh-db "
     "wazuh-apid wazuh-dbd"
 )
-LIST_OPTIONS = ("offset", "limit", "sort", "search", "select", "q", "distinct")
 
 
 class NodeAnswers:
@@ -35,36 +49,21 @@ class NodeAnswers:
     def __init__(self, deps: AnswerDependencies) -> None:
         self._deps = deps
 
-    def questions(self) -> dict[str, Question]:
-        """Name of each question -> its answer."""
-        return {
-            "status": self._status,
-            "readiness": self._readiness,
-            "info": self._info,
-            "api_config": self._api_config,
-            "restart": self._restart,
-            "reload": self._reload,
-            "logs": self._logs,
-            "logs_summary": self._logs_summary,
-            "ruleset_digest": self._ruleset_digest,
-            "logtest": self._logtest,
-        }
-
-    async def _status(self, given: Arguments) -> Any:
-        running = {part["name"] for part in self._deps.status()["parts"] if part["running"]}
+    @handler
+    async def _status(self, asked: ListDaemons) -> ItemList:
+        running = {part.name for part in self._deps.status().parts if part.running}
         running |= {"wazuh-execd", "wazuh-modulesd", "wazuh-apid"}
         return items_answer(
             [{name: "running" if name in running else "stopped" for name in SERVICES.split()}]
         )
 
-    async def _readiness(self, given: Arguments) -> Any:
-        """The reasons why this node takes no agents; an empty list when it takes them."""
+    @handler
+    async def _readiness(self, asked: ShowReadiness) -> Readiness:
         status = self._deps.status()
-        return {
-            "reasons": [] if status["ready"] and status["open"] else status["closed"] or ["it is starting"]
-        }
+        return Readiness(reasons=[] if status.ready and status.open else status.closed or ["it is starting"])
 
-    async def _info(self, given: Arguments) -> Any:
+    @handler
+    async def _info(self, asked: DescribeManager) -> ItemList:
         local = time.localtime(self._deps.clock.now().timestamp())
         found = {
             "path": str(self._deps.home.root),
@@ -78,20 +77,23 @@ class NodeAnswers:
         }
         return items_answer([found])
 
-    async def _api_config(self, given: Arguments) -> Any:
+    @handler
+    async def _api_config(self, asked: ShowApiSettings) -> Document:
         return dict(self._deps.settings.api)
 
-    async def _restart(self, given: Arguments) -> Any:
+    @handler
+    async def _restart(self, asked: RestartManager) -> Acknowledged:
         self._deps.restart()
-        return {}
+        return Acknowledged()
 
-    async def _reload(self, given: Arguments) -> Any:
+    @handler
+    async def _reload(self, asked: ReloadManager) -> ItemList:
         try:
             found = await self._deps.reload()
         except ConfigError as error:
             raise Refused(short_text(error.faults), 1914) from error
-        lines = [str(fault) for fault in found["faults"][:MAX_SHOWN_FAULTS]]
-        lines += [f"<{name}> needs a restart" for name in found["needs_restart"]]
+        lines = list(found.faults[:MAX_SHOWN_FAULTS])
+        lines += [f"<{name}> needs a restart" for name in found.needs_restart]
         return items_answer(lines)
 
     async def _log_items(self) -> list[dict[str, Any]]:
@@ -100,32 +102,31 @@ class NodeAnswers:
             raise Refused("there is no log file", 1020)
         return await asyncio.to_thread(lambda: log_lines.read_lines(_tail(path)))
 
-    async def _logs(self, given: Arguments) -> Any:
-        options: dict[str, Any] = {name: _frozen(given[name]) for name in LIST_OPTIONS if name in given}
-        found = log_lines.filtered(await self._log_items(), given.get("tag"), given.get("level"))
-        page = list_page(found[::-1], ListOptions(**options), log_lines.SHAPE, self._deps.clock.now())
-        return {"items": page.items, "total": page.total}
+    @handler
+    async def _logs(self, asked: ReadLog) -> ItemList:
+        options = convert(plain(asked), ListOptions)
+        found = log_lines.filtered(await self._log_items(), asked.tag, asked.level)
+        page = list_page(found[::-1], options, log_lines.SHAPE, self._deps.clock.now())
+        return ItemList(page.items, page.total)
 
-    async def _logs_summary(self, given: Arguments) -> Any:
+    @handler
+    async def _logs_summary(self, asked: SummarizeLog) -> ItemList:
         return items_answer(log_lines.summary(await self._log_items()))
 
-    async def _ruleset_digest(self, given: Arguments) -> Any:
-        """One digest of all custom rules, decoders and lists."""
+    @handler
+    async def _ruleset_digest(self, asked: DigestRuleset) -> str:
         files = await self._deps.shared.on_disk()
         own = sorted(pair for pair in files.items() if not pair[0].startswith("etc/shared/"))
         return hashlib.sha256(json.dumps(own).encode()).hexdigest()
 
-    async def _logtest(self, given: Arguments) -> Any:
+    @handler
+    async def _logtest(self, asked: RunLogTest) -> Document:
         if self._deps.logtest is None:
             raise Refused("the log test is switched off in this node (<rule_test>)", 7000)
         try:
-            return await self._deps.logtest.answer(logtest.read_request(json.dumps(dict(given)).encode()))
+            return await self._deps.logtest.answer(logtest.read_request(encode(asked)))
         except BadRequest as error:
             return logtest.failure(error.code, error.message)
-
-
-def _frozen(value: Any) -> Any:
-    return tuple(value) if isinstance(value, list) else value
 
 
 def _tail(path: Path) -> str:

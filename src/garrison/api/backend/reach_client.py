@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import Sequence
-from typing import Any
+
+from garrison.api.questions import Reachability
 
 WITHIN_S = 2.0
 """Half of it calls slow but good lines silent; twice as long delays the answer for addresses that drop packets."""
@@ -14,20 +15,19 @@ MAX_ADDRESSES = 8
 """Addresses shown for one name. Half of it hides more of a long list; twice as many make the answer longer."""
 
 
-async def reach(address: str, ports: Sequence[int], within_s: float = WITHIN_S) -> dict[str, Any]:
+async def reach(address: str, ports: Sequence[int], within_s: float = WITHIN_S) -> Reachability:
     """The resolved `addresses`, and the state of each of `ports`: `open`, `refused`, `silent` or `unreachable`."""
     loop = asyncio.get_running_loop()
     try:
         async with asyncio.timeout(within_s):
             found = await loop.getaddrinfo(address, None, type=socket.SOCK_STREAM)
     except (OSError, TimeoutError, UnicodeError):
-        return {"addresses": [], "ports": {}}
+        return Reachability(addresses=[], ports={})
     states = await asyncio.gather(*(_state(address, port, within_s) for port in ports))
     known = list(dict.fromkeys(str(each[4][0]) for each in found))
-    return {
-        "addresses": known[:MAX_ADDRESSES],
-        "ports": dict(zip(map(str, ports), states, strict=True)),
-    }
+    return Reachability(
+        addresses=known[:MAX_ADDRESSES], ports=dict(zip(map(str, ports), states, strict=True))
+    )
 
 
 async def _state(address: str, port: int, within_s: float) -> str:

@@ -9,8 +9,9 @@ import ssl
 import sys
 import threading
 from collections import deque
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, Protocol
 
 from garrison.agent.load import detect_uname
@@ -18,10 +19,14 @@ from garrison.alerts.tally import AlertCounts
 from garrison.analysis.source import Source, SourceFile
 from garrison.api.agents.index import MAX_UPDATED, AgentIndex, agent_index_of, updated_index
 from garrison.api.agents.items import AgentRow, manager_row
-from garrison.api.backend.answers_serve import ApiAnswers
+from garrison.api.backend.answers_serve import answer_node
 from garrison.api.backend.cluster_client import ApiCluster
+from garrison.api.backend.configuration_answers_serve import ConfigurationAnswers
 from garrison.api.backend.dependencies import AnswerDependencies
+from garrison.api.backend.enrollment_answers_serve import EnrollmentAnswers
 from garrison.api.backend.figures_collect import NodeFigures
+from garrison.api.backend.node_answers_serve import NodeAnswers
+from garrison.api.backend.statistics_answers_serve import StatisticsAnswers
 from garrison.api.backend.thread_pool_serve import ThreadPool
 from garrison.api.http.application_serve import Application
 from garrison.api.http.http_server import HttpServer
@@ -35,9 +40,10 @@ from garrison.api.ruleset.store import RulesetFiles
 from garrison.api.security.accounts_serve import Accounts
 from garrison.api.security.store import SecurityStore
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.control.server import Command
-from garrison.cluster.journal.changes import Kind
+from garrison.cluster.journal.commands import JournalCommands
+from garrison.cluster.questions.nodes import OwnStatus, ReloadOutcome
 from garrison.config.model import RulesetConfig
+from garrison.fabric.dispatcher import API_CALL
 from garrison.ground import version
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
@@ -64,18 +70,15 @@ long delays each restart."""
 class ApiDependencies:
     """The parts of the node that the API needs beyond those that commands have."""
 
-    unnoted: Mapping[str, Command]
-    """The commands without their journal entries."""
-
     logtest: LogTestServer | None
-    status: Callable[[], Mapping[str, Any]]
-    reload: Callable[[], Awaitable[Mapping[str, Any]]]
+    status: Callable[[], OwnStatus]
+    reload: Callable[[], Awaitable[ReloadOutcome]]
     read_ruleset: Callable[[], Source]
     ruleset_config: Callable[[], RulesetConfig]
     restart: Callable[[], None]
     waiting_bytes: Callable[[], int]
     alert_counts: Callable[[], AlertCounts]
-    note: Callable[[Kind, str, str], Awaitable[None]]
+    journal: JournalCommands
     alerts: AlertSearch
     stream: AlertStream
     make_console: Callable[[Application, ApiSettings], ConsolePort]
@@ -148,12 +151,7 @@ class ApiPart:
     """The API of one node, ready to run. `ConfigError` when `api.yaml` has faults."""
 
     def __init__(
-        self,
-        parts: CommandDependencies,
-        commands: Mapping[str, Command],
-        deps: ApiDependencies,
-        clock: Clock,
-        entropy: Entropy,
+        self, parts: CommandDependencies, deps: ApiDependencies, clock: Clock, entropy: Entropy
     ) -> None:
         root = parts.home.root
         self._clock = clock
@@ -164,34 +162,26 @@ class ApiPart:
         self.store = SecurityStore(
             parts.link, root, self.settings, clock, entropy, parts.lease.is_held, _show_first_passwords
         )
-        self.answers = ApiAnswers(
-            AnswerDependencies(
-                home=parts.home,
-                config=parts.config,
-                settings=self.settings,
-                node_name=parts.link.node_name,
-                clock=clock,
-                shared=parts.shared,
-                logtest=deps.logtest,
-                hours=NodeHours(),
-                status=deps.status,
-                figures=NodeFigures(parts, deps.status, deps.alert_counts, deps.waiting_bytes, clock).now,
-                reload=deps.reload,
-                read_ruleset=deps.read_ruleset,
-                restart=self._restart_soon,
-            )
+        shared = AnswerDependencies(
+            home=parts.home,
+            config=parts.config,
+            settings=self.settings,
+            node_name=parts.link.node_name,
+            clock=clock,
+            shared=parts.shared,
+            logtest=deps.logtest,
+            hours=NodeHours(),
+            status=deps.status,
+            figures=NodeFigures(parts, deps.status, deps.alert_counts, deps.waiting_bytes, clock).now,
+            reload=deps.reload,
+            read_ruleset=deps.read_ruleset,
+            restart=self._restart_soon,
         )
-        self.cluster = ApiCluster(
-            parts,
-            commands,
-            deps.unnoted,
-            self.answers,
-            clock,
-            self._read_with,
-            deps.note,
-            deps.logtest,
-        )
-        self.cluster.serve_nodes()
+        self._statistics = StatisticsAnswers(shared)
+        self.cluster = ApiCluster(parts, deps.journal, self._read_with, deps.logtest)
+        topics = NodeAnswers(shared), ConfigurationAnswers(shared), EnrollmentAnswers(shared)
+        parts.dispatcher.add(*topics, self._statistics, self.cluster)
+        parts.link.serve(API_CALL, partial(answer_node, parts.dispatcher))
         uname = detect_uname(f"v{version.PROTOCOL}")
         installed_at = min((path.stat().st_mtime for path in (root / "etc").iterdir()), default=0.0)
         manager = manager_row(parts.host_name, parts.link.node_name, uname, installed_at)
@@ -224,7 +214,7 @@ class ApiPart:
             keep_running(self._clock, self.store.run, stop, name="security"), name="security"
         )
         self._task_set.start(
-            every(self._clock, SAMPLE_EVERY_S, self.answers.sample, stop, name="hours"), name="hours"
+            every(self._clock, SAMPLE_EVERY_S, self._statistics.sample, stop, name="hours"), name="hours"
         )
         if self._console is not None:
             # Start the console first, because the first caller creates the certificate that both share.

@@ -6,18 +6,18 @@ import contextlib
 import ssl
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from garrison.agent.enroll import names_address
+from garrison.api.questions import CertificateCheck
 
 NOT_YET_VALID, EXPIRED = 9, 10
 """OpenSSL's X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED."""
 
 
-def enrollment_trust(certificate: Path, key: Path, addresses: Sequence[str]) -> dict[str, Any]:
+def enrollment_trust(certificate: Path, key: Path, addresses: Sequence[str]) -> CertificateCheck:
     """Check the certificate that enrollment shows.
 
     `trusted` holds the certificates (PEM) in the file of `certificate` that sign the first one. `named` holds the
@@ -30,13 +30,13 @@ def enrollment_trust(certificate: Path, key: Path, addresses: Sequence[str]) -> 
         trusted = "".join(each.public_bytes(Encoding.PEM).decode() for each in roots)
         fault = refusal(certificate, key, trusted) if trusted else "authority"
     except (OSError, ValueError):
-        return {"trusted": "", "named": [], "fault": "silent"}
+        return CertificateCheck(trusted="", named=[], fault="silent")
     shown = chain[0].public_bytes(Encoding.DER)
-    return {
-        "trusted": trusted,
-        "named": [address for address in addresses if names_address(shown, address)],
-        "fault": fault,
-    }
+    return CertificateCheck(
+        trusted=trusted,
+        named=[address for address in addresses if names_address(shown, address)],
+        fault=fault,
+    )
 
 
 def refusal(certificate: Path, key: Path, trusted: str) -> str:

@@ -10,10 +10,10 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from garrison.api.enrollment.fallbacks import plain
 from garrison.api.ports import NodeDetails
+from garrison.api.questions import CertificateCheck
 
 MAX_TEXT = 1 << 16
 """Length of a node's certificates. Half of it refuses more long chains; twice as long allows longer commands."""
@@ -50,10 +50,9 @@ class EnrollmentTrust:
 
 
 def trust(
-    nodes: Sequence[NodeDetails], addresses: Sequence[str], answers: Mapping[str, Any]
+    nodes: Sequence[NodeDetails], addresses: Sequence[str], answers: Mapping[str, CertificateCheck]
 ) -> EnrollmentTrust:
-    """The certificates for agents that may enroll at any of `addresses`. `answers` has the `enrollment_trust` of each
-    node."""
+    """The certificates for agents that may enroll at any of `addresses`. `answers` are by node."""
     found: dict[str, None] = {}
     for address in addresses:
         for node in _possible_nodes(nodes, address):
@@ -70,14 +69,13 @@ def _possible_nodes(nodes: Sequence[NodeDetails], address: str) -> list[NodeDeta
     return [node for node in owners or nodes if node.can_enroll]
 
 
-def _read(answer: Any, address: str) -> tuple[str, str]:
+def _read(answer: CertificateCheck | None, address: str) -> tuple[str, str]:
     """The certificates in a node's answer, and the reason why agents would refuse the node; empty when they accept
     it."""
-    if not isinstance(answer, dict):
+    if answer is None:
         return "", "silent"
-    if fault := answer.get("fault"):
-        return "", fault if fault in REASONS else "silent"
-    trusted, named = answer.get("trusted"), answer.get("named")
-    if not isinstance(trusted, str) or len(trusted) > MAX_TEXT or not _SEVERAL.fullmatch(trusted):
+    if answer.fault:
+        return "", answer.fault if answer.fault in REASONS else "silent"
+    if len(answer.trusted) > MAX_TEXT or not _SEVERAL.fullmatch(answer.trusted):
         return "", "silent"
-    return trusted, "" if isinstance(named, list) and address in named else "unnamed"
+    return answer.trusted, "" if address in answer.named else "unnamed"

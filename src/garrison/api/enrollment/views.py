@@ -16,6 +16,8 @@ from garrison.api.http.errors import failure
 from garrison.api.http.routes import Call
 from garrison.api.nodes.cluster_views import demand_on_all_nodes
 from garrison.api.ports import Api, NodeDetails
+from garrison.api.questions import CheckCertificate, EnrollmentAccess, ReachAddress, ShowEnrollment
+from garrison.ground.questions import plain
 from garrison.registry.model import Agent
 
 Answer = dict[str, Any]
@@ -23,8 +25,6 @@ Answer = dict[str, Any]
 MAX_RECENT = 50
 """Half of it shows fewer agents after a rollout; twice as many double the length of the answer."""
 
-TRUST_WITHIN_S = 3.0
-"""Half of it takes slow nodes for silent ones; twice as long delays the commands while a node hangs."""
 
 HIDDEN_PASSWORD, HIDDEN_KEY = "PASSWORD", "KEY"
 """Placeholders in the commands until the caller asks for the secret itself."""
@@ -36,10 +36,10 @@ async def commands(call: Call, api: Api) -> Answer:
     body, way = call.body, call.body.get("way", "package")
     _check_options(body, way, api)
     reveals = bool(body.get("reveal"))
-    known = await api.cluster.ask_named(api.cluster.name, "enrollment", {"reveal": reveals})
+    known = await api.cluster.ask(api.cluster.name, ShowEnrollment(reveals))
     password = _password(body, known, reveals) if way != "key" else None
     nodes = _fallback_nodes(call, api, is_wanted=bool(body.get("fallbacks")))
-    others = fallbacks(nodes, body["address"], known["agent_port"])
+    others = fallbacks(nodes, body["address"], known.agent_port)
     options = EnrollmentOptions(
         system=body["os"],
         address=body["address"],
@@ -49,8 +49,8 @@ async def commands(call: Call, api: Api) -> Answer:
         name=body.get("name", ""),
         password=password,
         key=_key(call, api, reveals) if way == "key" else "",
-        agent_port=known["agent_port"],
-        enroll_port=known["enroll_port"],
+        agent_port=known.agent_port,
+        enroll_port=known.enroll_port,
     )
     secret = "key" if way == "key" else "password" if password is not None else ""
     if secret and reveals:
@@ -61,7 +61,7 @@ async def commands(call: Call, api: Api) -> Answer:
             "test": _item(port_test(options)),
             "steps": [_item(each) for each in steps(way, options)],
             "addresses": list(options.addresses),
-            "left_out": on_other_ports(nodes, known["agent_port"]),
+            "left_out": on_other_ports(nodes, known.agent_port),
             "hidden": [secret] if secret and not reveals else [],
         }
     )
@@ -77,11 +77,11 @@ def _check_options(body: Mapping[str, Any], way: str, api: Api) -> None:
         raise failure(1710)
 
 
-def _password(body: Mapping[str, Any], known: Mapping[str, Any], reveals: bool) -> str | None:
+def _password(body: Mapping[str, Any], known: EnrollmentAccess, reveals: bool) -> str | None:
     """The enrollment password in the commands; None when agents need none."""
-    if not body.get("password", known["needs_password"]):
+    if not body.get("password", known.needs_password):
         return None
-    password: str | None = known["password"] if reveals else HIDDEN_PASSWORD
+    password: str | None = known.password if reveals else HIDDEN_PASSWORD
     if password is None:
         raise failure(
             1000, "this cluster has no enrollment password: write one to etc/authd.pass", status=400
@@ -109,18 +109,16 @@ async def _certificates(api: Api, addresses: Sequence[str]) -> str:
 async def _trust(api: Api, addresses: Sequence[str]) -> EnrollmentTrust:
     nodes = api.cluster.nodes()
     asked = [node.name for node in nodes if node.can_enroll]
-    given = {"addresses": list(addresses)}
-    return trust(
-        nodes, addresses, await api.cluster.ask_all_named(asked, "enrollment_trust", given, TRUST_WITHIN_S)
-    )
+    answers, _ = await api.cluster.ask_all(asked, CheckCertificate(addresses))
+    return trust(nodes, addresses, answers)
 
 
 async def trusted(call: Call, api: Api) -> Answer:
     """The certificates by which agents recognize this cluster, or the reason why there are none."""
     call.rights.demand("agent:create")
-    known = await api.cluster.ask_named(api.cluster.name, "enrollment", {"reveal": False})
+    known = await api.cluster.ask(api.cluster.name, ShowEnrollment())
     nodes = _fallback_nodes(call, api, is_wanted=call["fallbacks"])
-    addresses = (call["address"], *fallbacks(nodes, call["address"], known["agent_port"]))
+    addresses = (call["address"], *fallbacks(nodes, call["address"], known.agent_port))
     return envelope.data_result(asdict(await _trust(api, addresses)))
 
 
@@ -141,9 +139,7 @@ def _key(call: Call, api: Api, reveals: bool) -> str:
 async def reach(call: Call, api: Api) -> Answer:
     """Test whether this node reaches an address on the ports for agents."""
     call.rights.demand("agent:create")
-    return envelope.data_result(
-        await api.cluster.ask_named(api.cluster.name, "reach", {"address": call["address"]})
-    )
+    return envelope.data_result(plain(await api.cluster.ask(api.cluster.name, ReachAddress(call["address"]))))
 
 
 async def recent(call: Call, api: Api) -> Answer:

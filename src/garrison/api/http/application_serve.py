@@ -29,6 +29,7 @@ from garrison.api.http.request import (
 from garrison.api.http.routes import JSON, Call, Route, Router, path_texts
 from garrison.api.nodes import metrics
 from garrison.api.ports import Api
+from garrison.api.questions import ShowMetrics
 from garrison.api.security.accounts_serve import Caller
 from garrison.api.security.context import is_context
 from garrison.api.security.declared_rights import answering_node, demand_declared
@@ -209,7 +210,7 @@ class Application:
     async def _metrics(self, call: Call) -> ApiReply:
         """The metrics of this node and of its API."""
         call.rights.demand("manager:read")
-        report = await self.api.cluster.ask_named(self.api.cluster.name, "metrics", {})
+        report = await self.api.cluster.ask(self.api.cluster.name, ShowMetrics())
         counted = self.counters
         own = metrics.api_metrics(
             counted.answers,

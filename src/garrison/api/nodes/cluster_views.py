@@ -5,7 +5,7 @@ Each one runs a command that the node's tools have too, and returns its answer.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from garrison.api.http import envelope
@@ -14,9 +14,25 @@ from garrison.api.http.errors import failure
 from garrison.api.http.listing import list_page, shape_of
 from garrison.api.http.parameters import list_options
 from garrison.api.http.routes import Call, Handler
-from garrison.api.nodes.node_views import MakeArguments, arguments_named, no_arguments
+from garrison.api.nodes.node_views import question_of
 from garrison.api.ports import Api
+from garrison.cluster.questions.configuration import (
+    CompareFile,
+    CompareVersions,
+    ListConfigVersions,
+    ShowDrift,
+)
+from garrison.cluster.questions.failover import (
+    DrainNode,
+    PromoteNode,
+    Rebalance,
+    ShowFailover,
+    StepDown,
+    UndrainNode,
+)
+from garrison.cluster.questions.status import ListChanges, ShowClusterStatus, ShowMinutes
 from garrison.ground.errors import Refused
+from garrison.ground.questions import TABLE, A, Question, plain
 from garrison.shared.manifest import kind_of
 
 Answer = dict[str, Any]
@@ -33,39 +49,37 @@ def demand_on_all_nodes(call: Call, api: Api, action: str) -> None:
         call.rights.demand(action, {"node:id": (name,)})
 
 
-async def run_command(call: Call, api: Api, command: str, given: Mapping[str, Any]) -> Any:
-    """Run a command and return its answer. A refusal without a number becomes status 400, because the caller must
-    act."""
+async def run_command(call: Call, api: Api, kind: type[Question[A]], **more: object) -> A:
+    """Return the answer to a command whose members are the call's parameters and `more`.
+
+    A refusal without a number becomes status 400, because the caller must act.
+    """
     try:
-        return await api.cluster.do_named(command, given, call.who)
+        return await api.cluster.do(question_of(kind, call, **more), call.who)
     except Refused as error:
         if error.code != 1000:
             raise
         raise failure(1000, error.message, status=400) from error
 
 
-def cluster_command(
-    command: str, action: str = "cluster:read", given: MakeArguments = no_arguments
-) -> Handler:
+def cluster_command(kind: type[Question[object]], action: str = "cluster:read") -> Handler:
     """An operation that runs a command for the whole cluster."""
 
     async def answer(call: Call, api: Api) -> Answer:
         demand_on_all_nodes(call, api, action)
-        return envelope.data_result(await run_command(call, api, command, given(call.values)))
+        return envelope.data_result(plain(await run_command(call, api, kind)))
 
     return answer
 
 
-def node_command(command: str, given: MakeArguments = no_arguments) -> Handler:
+def node_command(kind: type[Question[object]]) -> Handler:
     """An operation that runs a command on the node in the path."""
 
     async def answer(call: Call, api: Api) -> Answer:
         node = call["node_id"]
         call.rights.demand("cluster:restart", {"node:id": (node,)})
-        return envelope.data_result(
-            await run_command(call, api, command, {**given(call.values), "node": node}),
-            f"{command}: {node}",
-        )
+        found = await run_command(call, api, kind, node=node)
+        return envelope.data_result(plain(found), f"{TABLE[kind].name}: {node}")
 
     return answer
 
@@ -73,11 +87,13 @@ def node_command(command: str, given: MakeArguments = no_arguments) -> Handler:
 async def drift(call: Call, api: Api) -> Answer:
     """Differences between nodes; `all` includes the expected ones."""
     demand_on_all_nodes(call, api, "cluster:read")
-    found = await run_command(call, api, "drift", {})
+    found = await run_command(call, api, ShowDrift)
     if not call["all"]:
-        for kind in ("settings", "files"):
-            found = {**found, kind: [each for each in found[kind] if not each["may"]]}
-    return envelope.data_result(found)
+        settings, files = (
+            tuple(each for each in some if not each.may) for some in (found.settings, found.files)
+        )
+        found = replace(found, settings=settings, files=files)
+    return envelope.data_result(plain(found))
 
 
 FILES: dict[str, tuple[str, str]] = {
@@ -97,24 +113,23 @@ async def drift_diff(call: Call, api: Api) -> Answer:
     elif kind in FILES:
         action, resource = FILES[kind]
         call.rights.demand(action, {resource: (parts[-1],)})
-    given = {"node": call["node"], "file": path}
-    return envelope.data_result(await run_command(call, api, "drift_diff", given))
+    return envelope.data_result(plain(await run_command(call, api, CompareFile)))
 
 
 async def journal(call: Call, api: Api) -> Answer:
     """The journal of changes, newest first."""
     call.rights.demand("security:read_config")
-    found = await run_command(call, api, "journal", {})
+    found = await run_command(call, api, ListChanges)
     if call["kind"]:
-        found = [each for each in found if each["kind"] in call["kind"]]
-    page = list_page(found, list_options(call.values), SHAPE_OF_CHANGES, call.at)
+        found = [each for each in found if each.kind in call["kind"]]
+    page = list_page(plain(found), list_options(call.values), SHAPE_OF_CHANGES, call.at)
     return envelope.list_result(page.items, None, CHANGES, page.total)
 
 
 async def versions(call: Call, api: Api) -> Answer:
     """The versions of the pushed configuration, newest first, without their texts."""
     demand_on_all_nodes(call, api, "cluster:read")
-    rows = await run_command(call, api, "config_history", {})
+    rows = plain(await run_command(call, api, ListConfigVersions))
     found = [{name: value for name, value in row.items() if name != "text"} for row in rows]
     page = list_page(found, list_options(call.values), SHAPE_OF_VERSIONS, call.at)
     return envelope.list_result(page.items, None, VERSIONS, page.total)
@@ -124,15 +139,15 @@ async def version_diff(call: Call, api: Api) -> Answer:
     """The changes in one version. It contains no secrets, because they are never pushed."""
     demand_on_all_nodes(call, api, "cluster:read")
     number = int(call["version"])
-    found = await run_command(call, api, "config_diff", {"new": number})
-    return envelope.data_result({"version": number, "diff": found["text"]})
+    found = await run_command(call, api, CompareVersions, new=number)
+    return envelope.data_result({"version": number, "diff": found.text})
 
 
-drain = node_command("drain", arguments_named("force"))
-undrain = node_command("undrain")
-promote = node_command("promote")
-step_down = cluster_command("step_down", "cluster:restart")
-rebalance = cluster_command("rebalance", "cluster:restart", arguments_named("dry_run", "tolerance"))
-history = cluster_command("history", given=arguments_named("minutes"))
-topology = cluster_command("cluster_status")
-failover = cluster_command("failover")
+drain = node_command(DrainNode)
+undrain = node_command(UndrainNode)
+promote = node_command(PromoteNode)
+step_down = cluster_command(StepDown, "cluster:restart")
+rebalance = cluster_command(Rebalance, "cluster:restart")
+history = cluster_command(ShowMinutes)
+topology = cluster_command(ShowClusterStatus)
+failover = cluster_command(ShowFailover)

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Sequence
 
 from garrison.api.http import envelope
 from garrison.api.http.envelope import Failures, ResultTexts, result_texts
@@ -11,10 +10,19 @@ from garrison.api.http.errors import failure, translated
 from garrison.api.http.listing import list_page, shape_of
 from garrison.api.http.parameters import list_options
 from garrison.api.http.routes import Call, Handler
-from garrison.api.nodes.answers import CheckedAnswer
 from garrison.api.nodes.node_views import Answer, node_facts, reload_item
 from garrison.api.ports import Api, NodeDetails
-from garrison.ground.errors import FabricError, GarrisonError
+from garrison.api.questions import (
+    DigestRuleset,
+    ReloadManager,
+    RestartManager,
+    ShowApiSettings,
+    ShowLiveConfiguration,
+    ValidateConfiguration,
+)
+from garrison.cluster.questions.nodes import NodeHealth, ShowHealth, SyncPeriod
+from garrison.ground.errors import FabricError
+from garrison.ground.questions import A, Question
 
 NODES = result_texts("nodes", "were returned")
 
@@ -47,23 +55,20 @@ def demand_cluster(api: Api) -> None:
         raise failure(3013)
 
 
-def ask_nodes(question: str, actions: str, make: Callable[[str, Any], Answer], texts: ResultTexts) -> Handler:
+def ask_nodes(
+    question: Question[A], actions: str, make: Callable[[str, A], Answer], texts: ResultTexts
+) -> Handler:
     """An operation that asks several nodes at once and joins their answers. Nodes that do not answer are failures."""
 
     async def answer(call: Call, api: Api) -> Answer:
         demand_cluster(api)
         failures = Failures()
         nodes = _chosen_nodes(call, api, actions, failures)
-        found = await api.cluster.ask_all_named([each.name for each in nodes], question, {})
-        made = []
-        for name, said in found.items():
-            if isinstance(said, GarrisonError):
-                fault = translated(said)
-                is_away = isinstance(said, FabricError)
-                failures.add(name, 3023 if is_away else fault.code or 1000, "" if is_away else fault.detail)
-            else:
-                made.append(make(name, said))
-        return envelope.list_result(made, failures, texts)
+        answers, errors = await api.cluster.ask_all([each.name for each in nodes], question)
+        for name, error in errors.items():
+            fault, is_away = translated(error), isinstance(error, FabricError)
+            failures.add(name, 3023 if is_away else fault.code or 1000, "" if is_away else fault.detail)
+        return envelope.list_result([make(name, said) for name, said in answers.items()], failures, texts)
 
     return answer
 
@@ -95,32 +100,32 @@ async def health(call: Call, api: Api) -> Answer:
     names = [each.name for each in _chosen_nodes(call, api, "cluster:read", failures)]
     if not names:
         return envelope.list_result([], failures, NODES)
-    reports = (await api.cluster.do_named("health", {"nodes": names}, call.who))["nodes"]
-    by_name = sorted(reports, key=lambda report: str(report["name"]))
+    reports = (await api.cluster.do(ShowHealth(names), call.who)).nodes
+    by_name = sorted(reports, key=lambda report: report.name)
     return envelope.list_result([health_item(each) for each in by_name], failures, NODES)
 
 
 NEVER = "n/a"
 
 
-def health_item(report: Mapping[str, Any]) -> Answer:
+def health_item(report: NodeHealth) -> Answer:
     """The health of one node. The master's has no synchronization state."""
     info = {
-        "name": report["name"],
-        "type": report["type"],
-        "version": report["version"],
-        "ip": report["address"],
-        "n_active_agents": report["active_agents"],
+        "name": report.name,
+        "type": report.type,
+        "version": report.version,
+        "ip": report.address,
+        "n_active_agents": report.active_agents,
     }
-    if report["type"] == "master":
+    if report.type == "master":
         return {"info": info}
-    check, sync = report["integrity_check"] or {}, report["integrity_sync"] or {}
-    shared, missing, extra = sync.get("shared", 0), sync.get("missing", 0), sync.get("extra", 0)
+    check, sync = report.integrity_check, report.integrity_sync
+    shared, missing, extra = (sync.shared, sync.missing, sync.extra) if sync else (0, 0, 0)
     never = {"n_synced_chunks": 0}
     return {
         "info": info,
         "status": {
-            "last_keep_alive": report["last_keep_alive"] or NEVER,
+            "last_keep_alive": report.last_keep_alive or NEVER,
             "sync_integrity_free": True,
             "last_check_integrity": _period(check, "_master"),
             "last_sync_integrity": {
@@ -129,15 +134,18 @@ def health_item(report: Mapping[str, Any]) -> Answer:
                 "total_files": {"missing": missing, "shared": shared, "extra": extra, "extra_valid": 0},
             },
             "sync_agent_info_free": True,
-            "last_sync_agentinfo": {**_period({}, "_master"), **never},
-            "last_sync_agentgroup": {**_period({}, ""), **never},
-            "last_sync_full_agentgroup": {**_period({}, ""), **never},
+            "last_sync_agentinfo": {**_period(None, "_master"), **never},
+            "last_sync_agentgroup": {**_period(None, ""), **never},
+            "last_sync_full_agentgroup": {**_period(None, ""), **never},
         },
     }
 
 
-def _period(found: Mapping[str, Any], end: str) -> Answer:
-    return {f"date_start{end}": found.get("start", NEVER), f"date_end{end}": found.get("end", NEVER)}
+def _period(found: SyncPeriod | None, end: str) -> Answer:
+    return {
+        f"date_start{end}": found.start if found else NEVER,
+        f"date_end{end}": found.end if found else NEVER,
+    }
 
 
 async def status(call: Call, api: Api) -> Answer:
@@ -160,9 +168,7 @@ async def local_config(call: Call, api: Api) -> Answer:
     """The cluster section of the called node."""
     demand_cluster(api)
     call.rights.demand("cluster:read", node_facts(api.cluster.name))
-    found = await api.cluster.ask_named(
-        api.cluster.name, "live_config", {"component": "com", "configuration": "cluster"}
-    )
+    found = await api.cluster.ask(api.cluster.name, ShowLiveConfiguration("com", "cluster"))
     return envelope.list_result([found], None, result_texts("configurations", "were returned"))
 
 
@@ -176,26 +182,26 @@ async def restart_nodes(call: Call, api: Api) -> Answer:
     ordered = [name for name in chosen if name != api.cluster.name]
     if chosen:
         await api.cluster.note("restart asked", ", ".join(chosen), call.who)
-    found = await api.cluster.ask_all_named(ordered, "restart", {})
-    done = [name for name, said in found.items() if not isinstance(said, GarrisonError)]
-    for name in set(ordered) - set(done):
+    found = await api.cluster.ask_all(ordered, RestartManager())
+    done = list(found.answers)
+    for name in found.failures:
         failures.add(name, 3023)
     if api.cluster.name in chosen:
-        await api.cluster.ask_named(api.cluster.name, "restart", {})
+        await api.cluster.ask(api.cluster.name, RestartManager())
         done.append(api.cluster.name)
     return envelope.list_result(sorted(done), failures, texts)
 
 
 reload_nodes = ask_nodes(
-    "reload",
+    ReloadManager(),
     RESTART,
-    lambda name, said: reload_item(name, CheckedAnswer(said).items),
+    lambda name, said: reload_item(name, said.items),
     result_texts("nodes", "were reloaded"),
 )
 
 
 validate_nodes = ask_nodes(
-    "validation",
+    ValidateConfiguration(),
     "cluster:read",
     lambda name, said: {"name": name, "status": "OK"},
     result_texts("configurations", "were checked"),
@@ -203,7 +209,7 @@ validate_nodes = ask_nodes(
 
 
 api_config_nodes = ask_nodes(
-    "api_config",
+    ShowApiSettings(),
     "cluster:read_api_config",
     lambda name, said: {"node_name": name, "node_api_config": said},
     result_texts("configurations", "were returned"),
@@ -217,13 +223,12 @@ async def ruleset_synced(call: Call, api: Api) -> Answer:
     infos = _chosen_nodes(call, api, "cluster:read", failures)
     master = next((each.name for each in api.cluster.nodes() if each.type == "master"), None)
     asked = dict.fromkeys([*(each.name for each in infos), *([master] if master else [])])
-    found = await api.cluster.ask_all_named(list(asked), "ruleset_digest", {})
+    found, errors = await api.cluster.ask_all(list(asked), DigestRuleset())
     truth = found.get(master) if master is not None else None
     items = []
     for each in infos:
-        said = found[each.name]
-        if isinstance(said, GarrisonError):
+        if each.name in errors:
             failures.add(each.name, 3023)
         else:
-            items.append({"name": each.name, "synced": said == truth})
+            items.append({"name": each.name, "synced": found[each.name] == truth})
     return envelope.list_result(items, failures, NODES)

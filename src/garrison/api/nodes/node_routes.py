@@ -8,9 +8,25 @@ from garrison.api.http.parameters import Parameter, flag, listing
 from garrison.api.http.routes import OCTETS, Body, Handler, Route, route
 from garrison.api.nodes import log_lines, node_list_views
 from garrison.api.nodes import node_views as views
-from garrison.api.nodes.node_views import arguments_named, ask_node, ask_this_node, no_arguments
+from garrison.api.nodes.node_views import ask_node, ask_this_node
 from garrison.api.nodes.sections import SECTIONS
 from garrison.api.nodes.statistics import DAEMONS
+from garrison.api.questions import (
+    DescribeManager,
+    ItemList,
+    ListDaemons,
+    ReadConfiguration,
+    ReadLog,
+    ShowAnalysisFigures,
+    ShowChannelFigures,
+    ShowDaemonFigures,
+    ShowDayFigures,
+    ShowHourlyMeans,
+    ShowWeeklyMeans,
+    SummarizeLog,
+    ValidateConfiguration,
+)
+from garrison.ground.questions import Question
 
 NODES = Parameter(name="nodes_list", form=formats.NAMES, is_list=True, default=(), about="only these nodes")
 SECTION = Parameter(name="section", choices=SECTIONS)
@@ -22,43 +38,35 @@ LOGS = (
     Parameter(name="level", choices=log_lines.LEVELS),
     *listing(most=log_lines.MAX_LIMIT),
 )
-LOG_NAMES = tuple(each.name for each in LOGS)
 UPLOAD = Body(content_type=OCTETS)
 
-_NODE_QUERIES: tuple[tuple[str, str, tuple[Parameter, ...], views.MakeArguments, str, bool], ...] = (
-    ("status", "status", (), no_arguments, "states", False),
-    ("info", "info", (), no_arguments, "particulars", False),
-    (
-        "configuration",
-        "configuration",
-        (SECTION, FIELD, RAW),
-        arguments_named("section", "field", "raw"),
-        "configurations",
-        False,
-    ),
-    ("daemons/stats", "daemon_stats", (SOME_DAEMONS,), arguments_named("daemons_list"), "statistics", False),
-    ("stats", "stats", (DATE,), arguments_named("date"), "statistics", False),
-    ("stats/hourly", "hourly", (), no_arguments, "statistics", False),
-    ("stats/weekly", "weekly", (), no_arguments, "statistics", False),
-    ("stats/analysisd", "analysisd_stats", (), no_arguments, "statistics", True),
-    ("stats/remoted", "remoted_stats", (), no_arguments, "statistics", True),
-    ("logs", "logs", LOGS, arguments_named(*LOG_NAMES), "lines", False),
-    ("logs/summary", "logs_summary", (), no_arguments, "lines", False),
+_NODE_QUERIES: tuple[tuple[str, type[Question[ItemList]], tuple[Parameter, ...], str, bool], ...] = (
+    ("status", ListDaemons, (), "states", False),
+    ("info", DescribeManager, (), "particulars", False),
+    ("configuration", ReadConfiguration, (SECTION, FIELD, RAW), "configurations", False),
+    ("daemons/stats", ShowDaemonFigures, (SOME_DAEMONS,), "statistics", False),
+    ("stats", ShowDayFigures, (DATE,), "statistics", False),
+    ("stats/hourly", ShowHourlyMeans, (), "statistics", False),
+    ("stats/weekly", ShowWeeklyMeans, (), "statistics", False),
+    ("stats/analysisd", ShowAnalysisFigures, (), "statistics", True),
+    ("stats/remoted", ShowChannelFigures, (), "statistics", True),
+    ("logs", ReadLog, LOGS, "lines", False),
+    ("logs/summary", SummarizeLog, (), "lines", False),
 )
-"""(end of the path, question, parameters, arguments of the question, name of the result, deprecated)."""
+"""(end of the path, question, parameters, name of the result, deprecated)."""
 
 
 def node_routes() -> list[Route]:
     """All operations on nodes."""
     found = [route("GET /", "", "who answers", views.root, has_time_limit=False)]
-    for end, question, query, given, what, is_old in _NODE_QUERIES:
+    for end, question, query, what, is_old in _NODE_QUERIES:
         more = [flag("distinct")] if end == "configuration" else []
         found.append(
             route(
                 f"GET /manager/{end}",
                 "manager:read",
                 f"{what} of this node",
-                ask_this_node(question, given, what),
+                ask_this_node(question, what),
                 query=[*query, *more],
                 is_deprecated=is_old,
             )
@@ -68,7 +76,7 @@ def node_routes() -> list[Route]:
                 f"GET /cluster/{{node_id}}/{end}",
                 "cluster:read",
                 f"{what} of a node",
-                ask_node(question, given, what),
+                ask_node(question, what),
                 path=[NODE],
                 query=query,
                 is_deprecated=is_old,
@@ -99,7 +107,7 @@ def _manager() -> list[Route]:
             "GET /manager/configuration/validation",
             "manager:read",
             "faults of its configuration",
-            ask_this_node("validation", no_arguments, "configurations"),
+            ask_this_node(ValidateConfiguration, "configurations"),
         ),
         route(
             "PUT /manager/restart",

@@ -2,35 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 from garrison.api.agents.command_views import demand_pair
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply, Failures, file_reply, result_texts
 from garrison.api.http.errors import ApiError, translated
-from garrison.api.http.parameters import Values
 from garrison.api.http.routes import Call, Handler
-from garrison.api.nodes.answers import CheckedAnswer
 from garrison.api.ports import Api
+from garrison.api.questions import (
+    ConfigurationItems,
+    ItemList,
+    ReloadManager,
+    ReplaceConfiguration,
+    RestartManager,
+    ShowLiveConfiguration,
+    ShowReadiness,
+)
 from garrison.api.security.rights import Facts
 from garrison.config.protected import refused_commands
 from garrison.config.xml import decode_xml
 from garrison.ground import version
 from garrison.ground.errors import ConfigError, FabricError, Fault, GarrisonError, Refused
+from garrison.ground.questions import A, Question, read_question
 
 Answer = dict[str, Any]
-MakeArguments = Callable[[Values], Mapping[str, Any]]
 
 
-def no_arguments(values: Values) -> Mapping[str, Any]:
-    """The arguments of questions without any."""
-    return {}
-
-
-def arguments_named(*names: str) -> MakeArguments:
-    """Take the parameters with these names as arguments."""
-    return lambda values: {name: values[name] for name in names if values.get(name) is not None}
+def question_of(kind: type[Question[A]], call: Call, **more: object) -> Question[A]:
+    """Return the question whose members are the call's parameters of the same names, and `more`."""
+    given = {name: value for name, value in call.values.items() if value is not None}
+    return read_question(given | more, kind)
 
 
 def node_facts(name: str) -> Facts:
@@ -53,20 +56,18 @@ async def root(call: Call, api: Api) -> Answer:
     return envelope.data_result(data)
 
 
-def ask_this_node(question: str, given: MakeArguments = no_arguments, what: str = "answers") -> Handler:
-    """An operation that asks the called node."""
+def ask_this_node(kind: type[Question[ItemList]], what: str) -> Handler:
+    """An operation that asks the called node. Callers who may change a configuration also see its secrets."""
 
     async def answer(call: Call, api: Api) -> Answer | ApiReply:
         call.rights.demand("manager:read")
         sees = call.rights.allows("manager:update_config")
-        return await _ask(
-            api, api.cluster.name, question, _question_arguments(call, question, given, sees), what
-        )
+        return await _ask(api, api.cluster.name, question_of(kind, call, shows_secrets=sees), what)
 
     return answer
 
 
-def ask_node(question: str, given: MakeArguments = no_arguments, what: str = "answers") -> Handler:
+def ask_node(kind: type[Question[ItemList]], what: str) -> Handler:
     """An operation that asks the node in the path; failure 1730 when it is unknown."""
 
     async def answer(call: Call, api: Api) -> Answer | ApiReply:
@@ -75,17 +76,9 @@ def ask_node(question: str, given: MakeArguments = no_arguments, what: str = "an
         if node not in node_names(api):
             return _missing_node(node, what)
         sees = call.rights.allows("cluster:update_config", node_facts(node))
-        return await _ask(api, node, question, _question_arguments(call, question, given, sees), what)
+        return await _ask(api, node, question_of(kind, call, shows_secrets=sees), what)
 
     return answer
-
-
-def _question_arguments(
-    call: Call, question: str, given: MakeArguments, sees_secrets: bool
-) -> Mapping[str, Any]:
-    """The arguments of a question. Callers who may change a configuration also see its secrets."""
-    found = given(call.values)
-    return {**found, "shows_secrets": sees_secrets} if question == "configuration" else found
 
 
 def node_names(api: Api) -> list[str]:
@@ -98,9 +91,9 @@ def _missing_node(node: str, what: str, code: int = 1730) -> Answer:
     return envelope.list_result([], failures, result_texts(what, "were returned"))
 
 
-async def _ask(api: Api, node: str, question: str, given: Mapping[str, Any], what: str) -> Answer | ApiReply:
+async def _ask(api: Api, node: str, question: Question[ItemList], what: str) -> Answer | ApiReply:
     try:
-        found = CheckedAnswer(await api.cluster.ask_named(node, question, given))
+        found = await api.cluster.ask(node, question)
     except FabricError:
         if node == api.cluster.name:
             raise
@@ -111,8 +104,8 @@ async def _ask(api: Api, node: str, question: str, given: Mapping[str, Any], wha
         failures = Failures()
         failures.add(node, 1908, error.message)
         return envelope.list_result([], failures, result_texts(what, "were returned"))
-    if found.raw is not None:
-        return file_reply(found.raw, "application/xml; charset=utf-8")
+    if isinstance(found, ConfigurationItems) and found.raw is not None:
+        return file_reply(found.raw.encode("utf-8", "surrogateescape"), "application/xml; charset=utf-8")
     return envelope.list_result(found.items, None, result_texts(what, "were returned"), found.total)
 
 
@@ -128,8 +121,7 @@ def live_config_of(is_manager: bool) -> Handler:
         demand_pair(call["component"], call["configuration"])
         if node not in node_names(api):
             return _missing_node(node, "configurations")
-        given = {"component": call["component"], "configuration": call["configuration"]}
-        found = await api.cluster.ask_named(node, "live_config", given)
+        found = await api.cluster.ask(node, question_of(ShowLiveConfiguration, call))
         return envelope.list_result(
             [found] if found else [], None, result_texts("configurations", "were returned")
         )
@@ -159,7 +151,7 @@ def configuration_upload(is_manager: bool) -> Handler:
             failures.add(node, 1124, "\n".join(map(str, refused[:20])))
             return envelope.list_result([], failures, texts)
         try:
-            await api.cluster.ask_named(node, "set_configuration", {"text": text}, 60.0)
+            await api.cluster.ask(node, ReplaceConfiguration(text))
         except GarrisonError as error:
             found = translated(error)
             if isinstance(error, FabricError) and not isinstance(error, ApiError):
@@ -208,7 +200,7 @@ async def restart_own(call: Call, api: Api) -> Answer:
     call.rights.demand("manager:read")
     call.rights.demand("manager:restart")
     await api.cluster.note("restart asked", api.cluster.name, call.who)
-    await api.cluster.ask_named(api.cluster.name, "restart", {})
+    await api.cluster.ask(api.cluster.name, RestartManager())
     return envelope.list_result([api.cluster.name], None, result_texts("nodes", "were told to restart"))
 
 
@@ -219,7 +211,7 @@ def reload_own() -> Handler:
         call.rights.demand("manager:read")
         call.rights.demand("manager:restart")
         texts = result_texts("nodes", "were reloaded")
-        found = CheckedAnswer(await api.cluster.ask_named(api.cluster.name, "reload", {}, 60.0))
+        found = await api.cluster.ask(api.cluster.name, ReloadManager())
         return envelope.list_result([reload_item(api.cluster.name, found.items)], None, texts)
 
     return answer
@@ -238,9 +230,7 @@ async def liveness(call: Call, api: Api) -> dict[str, Any]:
 async def readiness(call: Call, api: Api) -> dict[str, Any]:
     """Answer a readiness check of a load balancer. Error 503 gives the reasons why the node takes no agents."""
     call.rights.demand("manager:read")
-    reasons = (await api.cluster.ask_named(api.cluster.name, "readiness", {}))["reasons"]
+    reasons = (await api.cluster.ask(api.cluster.name, ShowReadiness())).reasons
     if reasons:
-        raise ApiError(
-            503, f"the node takes no agents: {'; '.join(map(str, reasons))}", title="Service Unavailable"
-        )
+        raise ApiError(503, f"the node takes no agents: {'; '.join(reasons)}", title="Service Unavailable")
     return envelope.data_result({"status": "ok"})

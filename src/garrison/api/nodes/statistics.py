@@ -7,10 +7,11 @@ is empty. Source: spec/api.md 2.5.
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from typing import Any
+
+from garrison.cluster.questions.nodes import OwnStatus
 
 MAX_HOURS = 24 * 15
 """Half of it leaves one day of each name for the weekly means; twice as many cost little memory but mix in old
@@ -88,13 +89,13 @@ class NodeHours:
         return sum(events) // len(events) if events else 0
 
 
-def remoted_stats(figures: Mapping[str, int]) -> dict[str, float]:
+def remoted_stats(figures: OwnStatus) -> dict[str, float]:
     """The deprecated flat figures of the agents' port; figures that are not counted are 0."""
     names = (
         "queue_size total_queue_size tcp_sessions evt_count ctrl_msg_count discarded_count sent_bytes recv_bytes "
         "dequeued_after_close"
     )
-    known = {"tcp_sessions": figures.get("agents", 0), "evt_count": figures.get("events", 0)}
+    known = {"tcp_sessions": figures.agents, "evt_count": figures.events}
     return {name: float(known.get(name, 0)) for name in names.split()}
 
 
@@ -104,16 +105,16 @@ _QUEUES = (
 )
 
 
-def analysisd_stats(figures: Mapping[str, int]) -> dict[str, float]:
+def analysisd_stats(figures: OwnStatus) -> dict[str, float]:
     """The deprecated flat figures of the analysis; figures that are not counted are 0."""
     kinds = "syscheck syscollector rootcheck sca winevt other"
-    found = {"total_events_decoded": figures.get("events", 0), "dbsync_messages_dispatched": 0}
+    found = {"total_events_decoded": figures.events, "dbsync_messages_dispatched": 0}
     found |= {f"{kind}_events_decoded": 0 for kind in kinds.split()}
-    found |= {"other_events_decoded": figures.get("events", 0)}
-    found |= {"events_processed": figures.get("events", 0), "events_received": figures.get("events", 0)}
+    found |= {"other_events_decoded": figures.events}
+    found |= {"events_processed": figures.events, "events_received": figures.events}
     found |= {
         "events_dropped": 0,
-        "alerts_written": figures.get("alerts", 0),
+        "alerts_written": figures.alerts,
         "firewall_written": 0,
         "fts_written": 0,
     }
@@ -125,16 +126,16 @@ def analysisd_stats(figures: Mapping[str, int]) -> dict[str, float]:
 DAEMONS = ("wazuh-remoted", "wazuh-analysisd", "wazuh-db")
 
 
-def daemon_stats(figures: Mapping[str, int], started: str, at: str) -> list[dict[str, Any]]:
+def daemon_stats(figures: OwnStatus, started: str, at: str) -> list[dict[str, Any]]:
     """The figures of the 4.x daemons, as far as this node counts them."""
-    events, alerts = figures.get("events", 0), figures.get("alerts", 0)
+    events, alerts = figures.events, figures.alerts
     remoted = {
         "messages": {"received_breakdown": {"event": events}},
-        "tcp_sessions": figures.get("agents", 0),
+        "tcp_sessions": figures.agents,
     }
     analysisd = {
         "events": {"processed": events, "received": events, "written_breakdown": {"alerts": alerts}},
-        "queues": {"alerts": {"size": 0, "usage": figures.get("waiting_bytes", 0)}},
+        "queues": {"alerts": {"size": 0, "usage": 0}},
     }
     metrics: tuple[dict[str, Any], ...] = (remoted, analysisd, {"queries": {"received": 0}})
     return [

@@ -9,9 +9,9 @@ from garrison.api.http import envelope
 from garrison.api.http.errors import failure
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
+from garrison.api.questions import RunLogTest
 from garrison.api.ruleset.items import Item
 from garrison.api.ruleset.views import Answer
-from garrison.ground.errors import FabricError
 
 
 async def logtest(call: Call, api: Api) -> Answer:
@@ -52,7 +52,7 @@ def explained_result(data: Mapping[str, Any]) -> Item:
 async def run_logtest(call: Call, api: Api, parameters: Item) -> Answer:
     """The log test's answer for one log."""
     call.rights.demand("logtest:run")
-    found = await _asked_logtest(api, {"command": "log_processing", "parameters": parameters})
+    found = await _asked_logtest(api, RunLogTest("log_processing", parameters))
     return {"error": 0, "data": logtest_data(found)}
 
 
@@ -69,19 +69,15 @@ def logtest_data(reply: Mapping[str, Any]) -> Item:
 async def end_logtest(call: Call, api: Api) -> Answer:
     """End a session of the log test. `codemsg` -1 means that it had ended before."""
     call.rights.demand("logtest:run")
-    found = await _asked_logtest(api, {"command": "remove_session", "parameters": {"token": call["token"]}})
+    found = await _asked_logtest(api, RunLogTest("remove_session", {"token": call["token"]}))
     if found.get("error"):
         raise failure(7000, str(found.get("message", "")))
     data = found.get("data", {})
     return {"error": 0, "data": {"codemsg": data.get("codemsg", -1), "messages": data.get("messages", [])}}
 
 
-async def _asked_logtest(api: Api, request: Item) -> Item:
+async def _asked_logtest(api: Api, request: RunLogTest) -> Item:
     """Send a request to the master, because its sessions are then found from every node. Without a master, ask this
     node."""
     master = next((each.name for each in api.cluster.nodes() if each.type == "master"), api.cluster.name)
-    given = {"version": 1, "origin": {"name": "api", "module": "api"}, **request}
-    found = await api.cluster.ask_named(master, "logtest", given, 30.0)
-    if not isinstance(found, dict):
-        raise FabricError("the log test answered in an unknown format")
-    return found
+    return await api.cluster.ask(master, request)

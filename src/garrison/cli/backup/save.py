@@ -6,15 +6,24 @@ import argparse
 import json
 import sys
 from pathlib import Path
+from typing import Any
 
 from garrison.cli.backup.archive_store import GROUPS, HISTORY, KEYS, write_archive
-from garrison.cluster.control.client import NotRunning, add_home_option, answer_named, exchange, find_home
+from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home
+from garrison.cluster.questions.configuration import ListConfigVersions
+from garrison.cluster.questions.failover import ListTerms
+from garrison.cluster.questions.recovery import ExportRegistry, RegistryExport
+from garrison.cluster.questions.status import ListChanges
 from garrison.config.home import Home
 from garrison.ground.errors import Refused, StoreError
+from garrison.ground.questions import Question, plain
 from garrison.shared.local_store import LocalStore
 
-_HISTORY = {"pushed": "config_history", "changes": "journal", "terms": "terms"}
-"""Parts of the history, and the node's command that returns each."""
+_HISTORY: dict[str, Question[Any]] = {
+    "pushed": ListConfigVersions(),
+    "changes": ListChanges(),
+    "terms": ListTerms(),
+}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -34,37 +43,35 @@ def run(options: argparse.Namespace) -> int:
     if path.exists() and not options.force:
         print(f"ERROR: {path} exists already: give --force to overwrite it", file=sys.stderr)
         return 1
-    registry = answer_named(options.home, "export_registry", timeout_s=120.0)
-    if registry is None:
-        return 1
     try:
+        registry = ask(root, ExportRegistry(), timeout_s=120.0)
         parts = {**_parts(root, registry), **_history(root)}
-        write_archive(path, registry["cluster"], registry["node"], parts)
-    except StoreError as error:
+        write_archive(path, registry.cluster, registry.node, parts)
+    except (StoreError, Refused, NotRunning) as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return 1
-    agents = sum(" !" not in line for line in registry["client_keys"].splitlines())
+    agents = sum(" !" not in line for line in registry.client_keys.splitlines())
     files = sum(name.startswith("etc/") for name in parts) - 1
-    print(f"{path}: {agents} agents, {files} shared files of cluster '{registry['cluster']}'")
+    print(f"{path}: {agents} agents, {files} shared files of cluster '{registry.cluster}'")
     return 0
 
 
 def _history(root: Path) -> dict[str, bytes]:
     """Return the history; empty after an error, because agents and files matter more."""
     try:
-        history = {name: exchange(root, command) for name, command in _HISTORY.items()}
+        history = {name: ask(root, question) for name, question in _HISTORY.items()}
     except (Refused, NotRunning) as error:
         print(f"WARNING: the backup has no history: {error}", file=sys.stderr)
         return {}
-    return {HISTORY: json.dumps(history, indent=1).encode()}
+    return {HISTORY: json.dumps(plain(history), indent=1).encode()}
 
 
-def _parts(root: Path, registry: dict[str, str]) -> dict[str, bytes]:
+def _parts(root: Path, registry: RegistryExport) -> dict[str, bytes]:
     """Return the agents from the engine, and the shared files from this node's disk."""
     home, disk = Home(root), LocalStore(root)
     parts = {
-        KEYS: registry["client_keys"].encode(),
-        GROUPS: json.dumps(registry["groups"], indent=1).encode(),
+        KEYS: registry.client_keys.encode(),
+        GROUPS: json.dumps(registry.groups, indent=1).encode(),
     }
     parts |= {path: disk.read(path) for path in sorted(disk.tree())}
     for name, source in (

@@ -10,12 +10,14 @@ import time
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
 
-from garrison.cluster.control.client import NotRunning, exchange
+from garrison.cluster.control.client import NotRunning, ask
+from garrison.cluster.questions.groups import ListGroups
+from garrison.cluster.questions.nodes import ShowRole
+from garrison.cluster.questions.recovery import ImportAgents
 from garrison.config.home import Home
 from garrison.config.load import load_manager
-from garrison.ground.errors import Refused, StoreError
+from garrison.ground.errors import Fault, Refused, StoreError
 from garrison.ground.files import write_atomic
 from garrison.registry.importing import plan_import
 from garrison.registry.takeover_store import Takeover, drop_takeover, stage_takeover
@@ -53,9 +55,9 @@ def take_over(
     """Import the files, then the agents with their groups. Only on the master's host. `is_tried` changes nothing."""
     done = TakeoverReport()
     if is_running(root):
-        role = exchange(root, "role")
-        if role["type"] != "master":
-            raise Refused(f"Run this on the master's host: {role['master_address']}", 3013)
+        role = ask(root, ShowRole())
+        if role.type != "master":
+            raise Refused(f"Run this on the master's host: {role.master_address}", 3013)
     place_files(root, files, done, is_tried=is_tried)
     if not is_tried:
         _make_groups(root, takeover)
@@ -69,7 +71,7 @@ def is_running(root: Path) -> bool:
     Raises `NotRunning` for a stopped node with a registry, because only a running node knows the master.
     """
     try:
-        exchange(root, "role")
+        ask(root, ShowRole())
     except NotRunning:
         home = Home(root)
         if not home.conf.is_file() or home.registry_view.exists():
@@ -120,7 +122,7 @@ def _wait_for_groups(root: Path, takeover: Takeover) -> None:
     """Wait until the node has seen the new group folders."""
     wanted = _groups_of(takeover)
     deadline = time.monotonic() + GROUPS_TIMEOUT_S
-    while wanted - {row["name"] for row in exchange(root, "groups")}:
+    while wanted - {row.name for row in ask(root, ListGroups())}:
         if time.monotonic() > deadline:
             raise StoreError(
                 str(root / "etc/shared"), "the node does not see the groups' folders; see its log"
@@ -134,8 +136,7 @@ def take_agents(root: Path, takeover: Takeover, done: TakeoverReport, *, is_trie
     if not is_running(root):
         plan = plan_import(takeover.keys, {}, time.time(), groups=takeover.groups)
         done.agents, done.is_later = len(plan.live), True
-        rows = [{"line": each.line, "found": each.found, "expected": each.expected} for each in plan.faults]
-        done.left += _summary_lines(rows, len(rows))
+        done.left += _summary_lines(plan.faults, len(plan.faults))
         if not is_tried:
             stage_takeover(home, takeover)
         return
@@ -143,17 +144,17 @@ def take_agents(root: Path, takeover: Takeover, done: TakeoverReport, *, is_trie
         _wait_for_groups(root, takeover)
     stage_takeover(home, takeover)
     try:
-        report = exchange(root, "take_over", {"is_tried": is_tried}, timeout_s=IMPORT_TIMEOUT_S)
+        report = ask(root, ImportAgents(is_tried), timeout_s=IMPORT_TIMEOUT_S)
     except (NotRunning, Refused):
         drop_takeover(home)
         raise
-    done.agents, done.present, done.groups = report["added"], report["present"], report["regrouped"]
-    done.left += _summary_lines(report["faults"], report["fault_count"])
+    done.agents, done.present, done.groups = report.added, report.present, report.regrouped
+    done.left += _summary_lines(report.faults, report.fault_count)
 
 
-def _summary_lines(faults: Iterable[Mapping[str, Any]], count: int) -> list[str]:
+def _summary_lines(faults: Iterable[Fault], count: int) -> list[str]:
     lines = [
-        f"client.keys{':' * bool(each['line'])}{each['line'] or ''}: {each['found']}; {each['expected']}"
+        f"client.keys{':' * bool(each.line)}{each.line or ''}: {each.found}; {each.expected}"
         for each in faults
     ]
     return [*lines, f"client.keys: {count - len(lines)} further faults"] if count > len(lines) else lines

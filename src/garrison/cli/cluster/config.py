@@ -3,16 +3,23 @@
 from __future__ import annotations
 
 import argparse
-import json
 import sys
 from pathlib import Path
-from typing import Any
 
 from garrison.cli.cluster.tables import table
 from garrison.cli.time_text import utc_text
-from garrison.cluster.control.client import add_home_option, answer_named
+from garrison.cluster.control.client import add_home_option, ask, find_home, print_json
+from garrison.cluster.questions.configuration import (
+    CompareVersions,
+    ListConfigVersions,
+    PushConfig,
+    PushOutcome,
+    RollBackConfig,
+    ShowConfig,
+)
 from garrison.config.pushed import MAX_BYTES, SECTIONS
 from garrison.ground.log import printable
+from garrison.ground.questions import Question
 
 PUSH_TIMEOUT_S = 90.0
 """Every node checks the configuration before the answer. Half may give up while a node still compiles its ruleset; twice
@@ -79,14 +86,8 @@ def _push(options: argparse.Namespace) -> int:
     if len(text.encode()) > MAX_BYTES:
         print(f"ERROR: {options.file}: longer than {MAX_BYTES} bytes", file=sys.stderr)
         return 1
-    arguments = {
-        "text": text,
-        "message": options.message,
-        "dry_run": options.dry_run,
-        "nodes": options.nodes,
-    }
-    answer = answer_named(options.home, "config_push", arguments, timeout_s=PUSH_TIMEOUT_S)
-    return _print_outcome(answer, is_dry_run=options.dry_run)
+    question = PushConfig(text, options.nodes, options.message, dry_run=options.dry_run)
+    return _change(options, question, is_dry_run=options.dry_run)
 
 
 def _read(name: str) -> str:
@@ -95,55 +96,44 @@ def _read(name: str) -> str:
 
 
 def _remove(options: argparse.Namespace) -> int:
-    arguments = {"text": "", "remove": True, "nodes": options.nodes, "message": options.message}
-    return _print_outcome(
-        answer_named(options.home, "config_push", arguments, timeout_s=PUSH_TIMEOUT_S), is_dry_run=False
-    )
+    return _change(options, PushConfig(nodes=options.nodes, message=options.message, remove=True))
 
 
 def _rollback(options: argparse.Namespace) -> int:
-    arguments = {} if options.version is None else {"version": options.version}
-    if options.message:
-        arguments["message"] = options.message
-    return _print_outcome(
-        answer_named(options.home, "config_rollback", arguments, timeout_s=PUSH_TIMEOUT_S), is_dry_run=False
-    )
+    return _change(options, RollBackConfig(options.version, options.message))
 
 
-def _print_outcome(answer: dict[str, Any] | None, *, is_dry_run: bool) -> int:
-    if answer is None:
-        return 1
-    if is_dry_run and answer["changed"]:
+def _change(options: argparse.Namespace, question: Question[PushOutcome], *, is_dry_run: bool = False) -> int:
+    answer = ask(find_home(options.home), question, timeout_s=PUSH_TIMEOUT_S)
+    if is_dry_run and answer.changed:
         print("Every node accepts it.")
-    elif answer["changed"]:
-        print(f"Version {answer['version']} is on every node.")
-    elif answer["version"]:
-        print(f"Nothing to do: version {answer['version']} is the same.")
+    elif answer.changed:
+        print(f"Version {answer.version} is on every node.")
+    elif answer.version:
+        print(f"Nothing to do: version {answer.version} is the same.")
     else:
         print("Nothing to do: no configuration is pushed.")
-    for node, sections in sorted(answer["needs_restart"].items()):
+    for node, sections in sorted(answer.needs_restart.items()):
         names = ", ".join(f"<{name}>" for name in sections)
         print(f"{node} needs a restart to apply the changes in {names}.")
     return 0
 
 
 def _history(options: argparse.Namespace) -> int:
-    versions = answer_named(options.home, "config_history")
-    if versions is None:
-        return 1
+    versions = ask(find_home(options.home), ListConfigVersions())
     if options.json:
-        print(json.dumps(versions, indent=2))
+        print_json(versions)
         return 0
     if not versions:
         print("No configuration was pushed yet: each node uses its own etc/ossec.conf alone.")
         return 0
     rows = [
         [
-            str(each["number"]),
-            utc_text(each["at"]),
-            printable(each["who"], 100),
-            "all" + "".join(f", {name}" for name in each["nodes"]),
-            printable(each["message"], 200) or "-",
+            str(each.number),
+            utc_text(each.at),
+            printable(each.who, 100),
+            "all" + "".join(f", {name}" for name in each.nodes),
+            printable(each.message, 200) or "-",
         ]
         for each in versions
     ]
@@ -152,15 +142,11 @@ def _history(options: argparse.Namespace) -> int:
 
 
 def _show(options: argparse.Namespace) -> int:
-    version = answer_named(
-        options.home, "config_show", {} if options.version is None else {"version": options.version}
-    )
-    if version is None:
-        return 1
-    text = version["nodes"].get(options.node, "") if options.node else version["text"]
+    version = ask(find_home(options.home), ShowConfig(options.version))
+    text = version.nodes.get(options.node, "") if options.node else version.text
     if not text:
         print(
-            f"Version {version['number']} has no configuration for {options.node or 'all nodes'}.",
+            f"Version {version.number} has no configuration for {options.node or 'all nodes'}.",
             file=sys.stderr,
         )
         return 1
@@ -169,9 +155,6 @@ def _show(options: argparse.Namespace) -> int:
 
 
 def _diff(options: argparse.Namespace) -> int:
-    arguments = {name: number for name in ("old", "new") if (number := getattr(options, name)) is not None}
-    answer = answer_named(options.home, "config_diff", arguments)
-    if answer is None:
-        return 1
-    print(answer["text"] or "The two versions are the same.")
+    answer = ask(find_home(options.home), CompareVersions(options.old, options.new))
+    print(answer.text or "The two versions are the same.")
     return 0

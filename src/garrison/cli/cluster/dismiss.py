@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cluster.control.client import add_home_option, answer_named
+from garrison.cluster.control.client import add_home_option, ask, find_home
+from garrison.cluster.questions.members import DismissNode
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -14,9 +15,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Return 1 when the node runs, is an engine member or is unknown, and when no node answers here."""
-    answer = answer_named(options.home, "dismiss", {"node": options.node})
-    if answer is None:
-        return 1
-    print(f"{answer['node']} is removed from the cluster. If it starts again, it joins again.")
+    """Remove the node; `Refused` when it runs, is an engine member or is unknown."""
+    ask(find_home(options.home), DismissNode(options.node))
+    print(f"{options.node} is removed from the cluster. If it starts again, it joins again.")
     return 0

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import argparse
-import json
 import sys
 import time
 from pathlib import Path
-from typing import Any
 
-from garrison.cluster.control.client import NotRunning, add_home_option, answer_named, exchange, find_home
+from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home, print_json
+from garrison.cluster.questions.failover import DrainNode, DrainProgress, ShowDrain, UndrainNode
 from garrison.ground.errors import Refused
 
 POLL_INTERVAL_S = 0.5
@@ -53,12 +52,9 @@ def add_drain_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run_drain(options: argparse.Namespace) -> int:
     """Print the progress; return 0 when the node can be stopped (or without waiting), 1 otherwise."""
-    arguments = {"node": options.node, "force": options.force}
-    answer = answer_named(options.home, "drain", arguments, timeout_s=30.0)
-    if answer is None:
-        return 1
+    answer = ask(find_home(options.home), DrainNode(options.node, options.force), timeout_s=30.0)
     report = _ProgressPrinter(quiet=options.json)
-    report(f"{options.node} {'is drained already' if answer['was_drained'] else 'takes no more agents'}")
+    report(f"{options.node} {'is drained already' if answer.was_drained else 'takes no more agents'}")
     try:
         progress = _follow(find_home(options.home), options.node, options.wait, report)
     except KeyboardInterrupt:
@@ -67,16 +63,16 @@ def run_drain(options: argparse.Namespace) -> int:
     if progress is None:
         return 1
     if options.json:
-        print(json.dumps(progress, indent=2))
-    elif progress["state"] == "drained":
+        print_json(progress)
+    elif progress.state == "drained":
         _print_result(progress)
     elif options.wait:
         print(
-            f"{options.node} still has {progress['agents']} agents after {options.wait:g} s. The drain goes on: "
+            f"{options.node} still has {progress.agents} agents after {options.wait:g} s. The drain goes on: "
             f"run this again to watch, or garrison cluster undrain {options.node} to end it",
             file=sys.stderr,
         )
-    return 0 if progress["state"] == "drained" or not options.wait else 1
+    return 0 if progress.state == "drained" or not options.wait else 1
 
 
 class _ProgressPrinter:
@@ -92,23 +88,23 @@ class _ProgressPrinter:
             self._last = line
 
 
-def _follow(home: Path, node: str, wait_s: float, report: _ProgressPrinter) -> dict[str, Any] | None:
+def _follow(home: Path, node: str, wait_s: float, report: _ProgressPrinter) -> DrainProgress | None:
     """Return the last progress within `wait_s`; None when the node did not answer, after printing the error."""
     until = time.monotonic() + wait_s
-    progress: dict[str, Any] | None = None
+    progress: DrainProgress | None = None
     fault = ""
     while True:
         try:
-            progress = exchange(home, "drain_progress", {"node": node})
+            progress = ask(home, ShowDrain(node))
             fault = ""
         except (Refused, NotRunning) as error:
             fault = str(error)
         if progress is not None and not fault:
             report(
-                f"{node}: {progress['agents']} agents remain, {progress['moved']} moved to other nodes, "
-                f"{progress['under_way']} on the way"
+                f"{node}: {progress.agents} agents remain, {progress.moved} moved to other nodes, "
+                f"{progress.under_way} on the way"
             )
-            if progress["state"] == "drained":
+            if progress.state == "drained":
                 return progress
         if time.monotonic() >= until:
             break
@@ -119,18 +115,18 @@ def _follow(home: Path, node: str, wait_s: float, report: _ProgressPrinter) -> d
     return progress
 
 
-def _print_result(progress: dict[str, Any]) -> None:
-    node = progress["node"]
-    if count := progress["strayed_count"]:
-        named = ", ".join(progress["strayed"])
-        more = " and more" if count > len(progress["strayed"]) else ""
+def _print_result(progress: DrainProgress) -> None:
+    node = progress.node
+    if count := progress.strayed_count:
+        named = ", ".join(progress.strayed)
+        more = " and more" if count > len(progress.strayed) else ""
         print(
             f"{count} agents left this node but did not connect to another: {named}{more}. They keep their log lines; "
             "check the server list in their configuration"
         )
-    if under_way := progress["under_way"]:
+    if under_way := progress.under_way:
         print(f"{under_way} agents are on the way to another node")
-    if progress["is_master"]:
+    if progress.is_master:
         print(f"{node} is the master: run garrison cluster step-down before you stop it")
     print(f"{node} may be stopped without losing an event. Afterwards: garrison cluster undrain {node}")
 
@@ -142,13 +138,11 @@ def add_undrain_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run_undrain(options: argparse.Namespace) -> int:
-    """Print the new state; return 1 after a refusal. A node that was not drained is no error."""
-    answer = answer_named(options.home, "undrain", {"node": options.node}, timeout_s=30.0)
-    if answer is None:
-        return 1
-    if not answer["was_drained"]:
+    """Print the new state. A node that was not drained is no error."""
+    answer = ask(find_home(options.home), UndrainNode(options.node), timeout_s=30.0)
+    if not answer.was_drained:
         print(f"{options.node} was not drained")
-    elif answer["is_live"]:
+    elif answer.is_live:
         print(f"{options.node} takes agents again; garrison cluster rebalance moves some back to it")
     else:
         print(f"{options.node} takes agents again as soon as it runs")

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import argparse
-import json
-from collections.abc import Iterator, Mapping
-from typing import Any
+import sys
+from collections.abc import Iterator
 
-from garrison.cluster.control.client import add_home_option, answer_named
+from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home, print_json
+from garrison.cluster.drift.compare import Drift, SettingDifference
+from garrison.cluster.questions.configuration import ShowDrift
+from garrison.ground.errors import Refused
 from garrison.ground.log import printable
 
 
@@ -20,33 +22,35 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Return 0 without forbidden differences, 1 with some, 2 when no node answers here."""
-    drift = answer_named(options.home, "drift")
-    if drift is None:
+    try:
+        drift = ask(find_home(options.home), ShowDrift())
+    except (Refused, NotRunning) as error:
+        print(f"ERROR: {error}", file=sys.stderr)
         return 2
     if options.json:
-        print(json.dumps(drift, indent=2))
+        print_json(drift)
     else:
         print("\n".join(drift_lines(drift, shows_all=options.all)))
-    return 0 if drift["clean"] else 1
+    return 0 if drift.clean else 1
 
 
-def drift_lines(drift: Mapping[str, Any], *, shows_all: bool) -> Iterator[str]:
+def drift_lines(drift: Drift, *, shows_all: bool) -> Iterator[str]:
     """Yield the lines of the report; problems that need an operator come first."""
-    both = [*drift["settings"], *drift["files"]]
-    must = [each for each in drift["settings"] if not each["may"]]
-    may = [each for each in both if each["may"]]
-    files = [each for each in drift["files"] if not each["may"]]
-    if drift["clean"]:
-        yield f"{len(drift['nodes'])} nodes agree in everything that must be equal."
-    for node, why in sorted(drift["silent"].items()):
+    both = [*drift.settings, *drift.files]
+    must = [each for each in drift.settings if not each.may]
+    may = [each for each in both if each.may]
+    files = [each for each in drift.files if not each.may]
+    if drift.clean:
+        yield f"{len(drift.nodes)} nodes agree in everything that must be equal."
+    for node, why in sorted(drift.silent.items()):
         yield f"{node}: no data: {printable(why)}"
     if must:
         yield "Settings that must be equal but differ:"
         yield from _differences(must)
-    for node, sections in sorted(drift["unapplied"].items()):
+    for node, sections in sorted(drift.unapplied.items()):
         yield f"Saved on {node} but not yet in use:"
         yield from (f"  {printable(section, 400)}" for section in sections)
-    for node, why in sorted(drift["pushed"].items()):
+    for node, why in sorted(drift.pushed.items()):
         yield f"The pushed configuration on {node}: {printable(why, 1000)}"
     if files:
         yield "Shared files that differ, by digest; (cluster) is the correct one:"
@@ -58,18 +62,16 @@ def drift_lines(drift: Mapping[str, Any], *, shows_all: bool) -> Iterator[str]:
         yield f"{len(may)} settings differ, which is allowed (--all shows them)."
 
 
-def _differences(differences: list[Mapping[str, Any]]) -> Iterator[str]:
+def _differences(differences: list[SettingDifference]) -> Iterator[str]:
     for difference in differences:
-        yield f"  {printable(difference['path'])}" + (
-            f"    ({difference['may']})" if difference["may"] else ""
-        )
-        width = max(len(node) for node in difference["values"])
-        for node, value in difference["values"].items():
+        yield f"  {printable(difference.path)}" + (f"    ({difference.may})" if difference.may else "")
+        width = max(len(node) for node in difference.values)
+        for node, value in difference.values.items():
             shown = (
                 "not there"
                 if value is None
                 else f"{printable(value[0]) or '(empty)'}    {printable(value[1])}".rstrip()
             )
             yield f"    {node.ljust(width)}  {shown}"
-        if difference["do"]:
-            yield f"    what to do: {difference['do']}"
+        if difference.do:
+            yield f"    what to do: {difference.do}"

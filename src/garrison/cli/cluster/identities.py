@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import argparse
-import json
 
 from garrison.cli.cluster.tables import table
 from garrison.cli.time_text import utc_text
-from garrison.cluster.control.client import add_home_option, answer_named
+from garrison.cluster.control.client import add_home_option, ask, find_home, print_json
+from garrison.cluster.questions.members import ListIdentities, RevokeIdentities
 
 
 def add_list_arguments(parser: argparse.ArgumentParser) -> None:
@@ -17,16 +17,14 @@ def add_list_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run_list(options: argparse.Namespace) -> int:
-    """Print the identities; return 1 when no node answers."""
-    rows = answer_named(options.home, "identities")
-    if rows is None:
-        return 1
+    """Print the identities."""
+    rows = ask(find_home(options.home), ListIdentities())
     if options.json:
-        print(json.dumps(rows, indent=2))
+        print_json(rows)
     elif not rows:
         print("No identity is issued: every node holds the cluster's key.")
     else:
-        cells = [[row["node"], row["role"], row["id"], utc_text(row["issued_at"]), row["by"]] for row in rows]
+        cells = [[row.node, row.role, row.id, utc_text(row.issued_at), row.by] for row in rows]
         print(table(["node", "role", "identity", "issued", "by"], cells))
     return 0
 
@@ -38,11 +36,9 @@ def add_revoke_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run_revoke(options: argparse.Namespace) -> int:
-    """Print the revoked identities; return 1 after a refusal. A node without any is no error."""
-    answer = answer_named(options.home, "revoke", {"node": options.node})
-    if answer is None:
-        return 1
-    revoked = answer["revoked"]
+    """Print the revoked identities. A node without any is no error."""
+    answer = ask(find_home(options.home), RevokeIdentities(options.node))
+    revoked = answer.revoked
     if revoked:
         print(
             f"Revoked {', '.join(revoked)}: {options.node} is disconnected and cannot connect with it again"

@@ -6,7 +6,8 @@ import argparse
 import sys
 from pathlib import Path
 
-from garrison.cluster.control.client import add_home_option, answer_named
+from garrison.cluster.control.client import add_home_option, ask, find_home
+from garrison.cluster.questions.members import IssueIdentity
 from garrison.ground.errors import StoreError
 from garrison.ground.files import write_atomic
 
@@ -36,24 +37,18 @@ def run(options: argparse.Namespace) -> int:
     if path.exists():
         print(f"ERROR: {path} exists already: move it away, or give another --out", file=sys.stderr)
         return 1
-    arguments = {
-        "node": options.node,
-        "role": options.role,
-        "addresses": options.address,
-        "replace": options.replace,
-    }
-    answer = answer_named(options.home, "issue", arguments)
-    if answer is None:
-        return 1
+    answer = ask(
+        find_home(options.home), IssueIdentity(options.node, options.role, options.address, options.replace)
+    )
     try:
-        write_atomic(path, answer["bundle"].encode(), 0o600)
+        write_atomic(path, answer.bundle.encode(), 0o600)
     except StoreError as error:
         print(
             f"ERROR: {error}; revoke the identity with: garrison cluster revoke {options.node}",
             file=sys.stderr,
         )
         return 1
-    print(f"Issued the identity {answer['id']} to {options.node} ({options.role}): {path}")
+    print(f"Issued the identity {answer.id} to {options.node} ({options.role}): {path}")
     print(
         f"Copy it to the node and run there: garrison init manager --identity {path.name} --node-name {options.node} ..."
     )

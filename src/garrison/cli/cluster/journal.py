@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import argparse
-import json
 
 from garrison.cli.cluster.tables import table
 from garrison.cli.time_text import utc_text
-from garrison.cluster.control.client import add_home_option, answer_named
+from garrison.cluster.control.client import add_home_option, ask, find_home, print_json
+from garrison.cluster.questions.status import ListChanges
 from garrison.ground.log import printable
 
 
@@ -18,22 +18,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the recorded changes, the newest first; return 1 when no node answers."""
-    changes = answer_named(options.home, "journal")
-    if changes is None:
-        return 1
+    """Print the recorded changes, the newest first."""
+    changes = ask(find_home(options.home), ListChanges())
     if options.json:
-        print(json.dumps(changes, indent=2))
+        print_json(changes)
         return 0
     if not changes:
         print("No changes to configuration, groups or agents are recorded yet.")
         return 0
     rows = [
         [
-            utc_text(change["at"]),
-            printable(f"{change['who']}@{change['node']}"),
-            change["kind"],
-            printable(change["about"], 300),
+            utc_text(change.at),
+            printable(f"{change.who}@{change.node}"),
+            change.kind,
+            printable(change.about, 300),
         ]
         for change in changes
     ]

@@ -5,11 +5,12 @@ from __future__ import annotations
 import argparse
 import sys
 import time
-from collections.abc import Mapping
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
-from garrison.cluster.control.client import NotRunning, add_home_option, answer_named, exchange, find_home
+from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home
+from garrison.cluster.members.plan import MemberPlan
+from garrison.cluster.questions.members import ChangeMembers, PlanMembers, ShowMembers
 from garrison.ground.errors import Refused
 
 POLL_INTERVAL_S = 0.5
@@ -59,40 +60,37 @@ def _add_common(parser: argparse.ArgumentParser) -> None:
 
 def run_join(options: argparse.Namespace) -> int:
     """Return 0 when the engine works with the new members; otherwise print the reason and return 1."""
-    return _run(options, {"join": options.addresses, "leave": options.instead_of})
+    return _run(options, tuple(options.addresses), tuple(options.instead_of))
 
 
 def run_leave(options: argparse.Namespace) -> int:
     """Return 0 when the engine works without the removed members; otherwise print the reason and return 1."""
-    return _run(options, {"leave": options.nodes})
+    return _run(options, (), tuple(options.nodes))
 
 
-def _run(options: argparse.Namespace, change: dict[str, Any]) -> int:
-    plan = answer_named(options.home, "plan_members", change, timeout_s=30.0)
-    if plan is None:
-        return 1
+def _run(options: argparse.Namespace, join: tuple[str, ...], leave: tuple[str, ...]) -> int:
+    plan = ask(find_home(options.home), PlanMembers(join, leave), timeout_s=30.0)
     _print_plan(plan)
-    if plan["missing"]:
+    if plan.missing:
         _print_missing(plan)
         return 1
     if options.dry_run:
         return 0
-    if answer_named(options.home, "change_members", change, timeout_s=30.0) is None:
-        return 1
+    ask(find_home(options.home), ChangeMembers(join=join, leave=leave), timeout_s=30.0)
     return _follow(find_home(options.home), plan)
 
 
-def _print_plan(plan: Mapping[str, Any]) -> None:
-    if plan["after"] == plan["before"]:
-        print(f"The members are already: {_named(plan, plan['after'])}. Nothing has to change.")
+def _print_plan(plan: MemberPlan) -> None:
+    if plan.after == plan.before:
+        print(f"The members are already: {_named(plan, plan.after)}. Nothing has to change.")
         return
-    print(f"Members now:   {_named(plan, plan['before'])}; {plan['survived']} of them may fail")
-    print(f"Members after: {_named(plan, plan['after'])}; {plan['survives']} of them may fail")
-    if len(plan["after"]) % 2 == 0:
-        count = len(plan["after"])
+    print(f"Members now:   {_named(plan, plan.before)}; {plan.survived} of them may fail")
+    print(f"Members after: {_named(plan, plan.after)}; {plan.survives} of them may fail")
+    if len(plan.after) % 2 == 0:
+        count = len(plan.after)
         print(f"{count} members tolerate no more failures than {count - 1}: add one more, or remove one")
-    for address in plan["leaving"]:
-        name = plan["names"].get(address)
+    for address in plan.leaving:
+        name = plan.names.get(address)
         print(
             f"{name} becomes a worker; its engine data is kept in queue/engine/data.left"
             if name
@@ -100,12 +98,12 @@ def _print_plan(plan: Mapping[str, Any]) -> None:
         )
 
 
-def _print_missing(plan: Mapping[str, Any]) -> None:
-    print(f"Nothing was changed, because no member runs at: {', '.join(plan['missing'])}", file=sys.stderr)
-    gone = [address for address in plan["missing"] if address not in plan["joining"]]
-    new = [address for address in plan["missing"] if address in plan["joining"]]
+def _print_missing(plan: MemberPlan) -> None:
+    print(f"Nothing was changed, because no member runs at: {', '.join(plan.missing)}", file=sys.stderr)
+    gone = [address for address in plan.missing if address not in plan.joining]
+    new = [address for address in plan.missing if address in plan.joining]
     if new:
-        entries = ",".join(plan["after"])
+        entries = ",".join(plan.after)
         print(
             "Start it there with all members under its <nodes>, then repeat this command:\n"
             f"  garrison init manager --home HOME --node-name NAME --node-type master --bind {new[0]} \\\n"
@@ -121,26 +119,26 @@ def _print_missing(plan: Mapping[str, Any]) -> None:
         )
 
 
-def _named(plan: Mapping[str, Any], addresses: list[str]) -> str:
-    names = plan["names"]
+def _named(plan: MemberPlan, addresses: Sequence[str]) -> str:
+    names = plan.names
     return ", ".join(f"{names[each]} ({each})" if each in names else each for each in addresses)
 
 
-def _follow(home: Path, plan: Mapping[str, Any]) -> int:
+def _follow(home: Path, plan: MemberPlan) -> int:
     """Print the engine's progress until it works with the new members."""
     until, shown, fault = time.monotonic() + SETTLE_TIMEOUT_S, "", ""
     while time.monotonic() < until:
         try:
-            state, fault = exchange(home, "members"), ""
+            state, fault = ask(home, ShowMembers()), ""
         except (Refused, NotRunning) as error:
             state, fault = None, str(error)
-        if state is not None and set(state["members"]) == set(plan["after"]) and state["waits"] is not None:
-            if not state["waits"]:
-                count = len(plan["after"])
-                print(f"Done: {count} members; {plan['survives']} of them may fail.")
+        if state is not None and set(state.members) == set(plan.after) and state.waits is not None:
+            if not state.waits:
+                count = len(plan.after)
+                print(f"Done: {count} members; {plan.survives} of them may fail.")
                 return 0
-            if state["waits"] != shown:
-                shown = state["waits"]
+            if state.waits != shown:
+                shown = state.waits
                 print(f"  {shown}", flush=True)
         time.sleep(POLL_INTERVAL_S)
     print(

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cluster.control.client import add_home_option, answer_named
+from garrison.cluster.control.client import add_home_option, ask, find_home
+from garrison.cluster.questions.failover import PromoteNode
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -15,11 +16,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Print the master; return 0 when it is the named node, 1 otherwise."""
-    answer = answer_named(options.home, "promote", {"node": options.node})
-    if answer is None:
-        return 1
-    if answer["former"] == answer["master"]:
-        print(f"{answer['master']} is the master already")
+    answer = ask(find_home(options.home), PromoteNode(options.node))
+    if answer.former == answer.master:
+        print(f"{answer.master} is the master already")
     else:
-        print(f"{answer['former']} handed over; {answer['master']} is the master now")
-    return 0 if answer["master"] == options.node else 1
+        print(f"{answer.former} handed over; {answer.master} is the master now")
+    return 0 if answer.master == options.node else 1

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import argparse
-import json
 import sys
 import time
 from pathlib import Path
-from typing import Any
 
 from garrison.cli.cluster.drain import seconds
 from garrison.cli.cluster.tables import table
-from garrison.cluster.control.client import NotRunning, add_home_option, answer_named, exchange, find_home
+from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home, print_json
+from garrison.cluster.questions.failover import Rebalance, RebalancePreview, RebalanceProgress, ShowRebalance
 from garrison.ground.errors import Refused
+from garrison.ground.questions import plain
 
 POLL_INTERVAL_S = 1.0
 """Half asks the node twice as often for the same counts; twice shows progress and the end later."""
@@ -49,15 +49,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Print the nodes' loads and the moves; return 0 when the nodes are balanced at the end."""
-    arguments = {"dry_run": options.dry_run, "tolerance": options.tolerance}
-    found = answer_named(options.home, "rebalance", arguments)
-    if found is None:
-        return 1
+    found = ask(find_home(options.home), Rebalance(options.dry_run, options.tolerance))
     if not options.json:
         _show(found)
-    if options.dry_run or found["balanced"]:
+    if options.dry_run or found.balanced:
         if options.json:
-            print(json.dumps(found, indent=2))
+            print_json(found)
         return 0
     try:
         progress = _follow(find_home(options.home), options.wait, quiet=options.json)
@@ -67,56 +64,56 @@ def run(options: argparse.Namespace) -> int:
     if progress is None:
         return 1
     if options.json:
-        print(json.dumps({**found, **progress}, indent=2))
+        print_json(plain(found) | plain(progress))
     else:
         _show_end(progress)
-    return 0 if progress["outcome"] == "balanced" else 1
+    return 0 if progress.outcome == "balanced" else 1
 
 
-def _show(found: dict[str, Any]) -> None:
+def _show(found: RebalancePreview) -> None:
     rows = [
         [
-            row["name"],
-            str(row["agents"]),
-            f"{row['events_per_s']:g}",
-            f"{row['load']:g}",
-            str(row["gives"] or "-"),
+            row.name,
+            str(row.agents),
+            f"{row.events_per_s:g}",
+            f"{row.load:g}",
+            str(row.gives or "-"),
         ]
-        for row in found["nodes"]
+        for row in found.nodes
     ]
     print(table(["node", "agents", "events/s", "load", "gives next"], rows))
-    tolerance = found["tolerance_percent"]
-    if found["balanced"]:
+    tolerance = found.tolerance_percent
+    if found.balanced:
         print(f"balanced: every node is within {tolerance} % of the mean, or no move would bring them closer")
-    elif found["why_not"]:
-        print(f"no agent is moved now: {found['why_not']}")
-    elif not any(row["gives"] for row in found["nodes"]):
+    elif found.why_not:
+        print(f"no agent is moved now: {found.why_not}")
+    elif not any(row.gives for row in found.nodes):
         print("no agent can be moved: the remaining ones were moved recently, or have no other address")
-    if found["pinned"]:
-        print(f"{found['pinned']} agents are not moved for a day, because they came back after a move")
+    if found.pinned:
+        print(f"{found.pinned} agents are not moved for a day, because they came back after a move")
 
 
-def _follow(home: Path, wait_s: float, *, quiet: bool) -> dict[str, Any] | None:
+def _follow(home: Path, wait_s: float, *, quiet: bool) -> RebalanceProgress | None:
     until, last = time.monotonic() + wait_s, ""
     while True:
         try:
-            progress: dict[str, Any] = exchange(home, "rebalance_progress")
+            progress = ask(home, ShowRebalance())
         except (Refused, NotRunning) as error:
             print(f"ERROR: {error}", file=sys.stderr)
             return None
-        line = f"{progress['moved']} agents moved, {progress['under_way']} on the way"
+        line = f"{progress.moved} agents moved, {progress.under_way} on the way"
         if line != last and not quiet:
             print(line, flush=True)
             last = line
-        if not progress["running"] or time.monotonic() >= until:
+        if not progress.running or time.monotonic() >= until:
             return progress
         time.sleep(POLL_INTERVAL_S)
 
 
-def _show_end(progress: dict[str, Any]) -> None:
-    if progress["running"]:
+def _show_end(progress: RebalanceProgress) -> None:
+    if progress.running:
         print("the moves continue: run this again to watch")
-    elif progress["outcome"]:
-        print(progress["outcome"])
+    elif progress.outcome:
+        print(progress.outcome)
     else:
-        print(f"{progress['master']} has become the master: run this again", file=sys.stderr)
+        print(f"{progress.master} has become the master: run this again", file=sys.stderr)

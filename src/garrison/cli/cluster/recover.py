@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Mapping
-from typing import Any
 
-from garrison.cluster.control.client import add_home_option, answer_named
+from garrison.cluster.control.client import add_home_option, ask, find_home
+from garrison.cluster.questions.recovery import RecoverCluster, RecoveryOutcome
+from garrison.cluster.recovery.plan import Snapshot
 
 RECOVERY_TIMEOUT_S = 900.0
 """Time for the master to write all agents and files again. Half may give up on a cluster with many agents; twice makes
@@ -35,49 +35,50 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Return 0 when nothing is missing any more, or after a dry run; 1 otherwise."""
-    arguments = {"is_tried": options.dry_run, "accept_loss": options.accept_loss}
-    answer = answer_named(options.home, "recover", arguments, timeout_s=RECOVERY_TIMEOUT_S)
-    if answer is None:
-        return 1
-    for name in answer["silent"]:
+    answer = ask(
+        find_home(options.home),
+        RecoverCluster(options.dry_run, options.accept_loss),
+        timeout_s=RECOVERY_TIMEOUT_S,
+    )
+    for name in answer.silent:
         print(f"WARNING: {name} does not answer: its copy is ignored", file=sys.stderr)
-    if not any(answer[name] for name in ("agents_from", "files_from", "users_from", "pushed")):
-        names = ", ".join(each["node"] for each in answer["snapshots"])
+    if not (answer.agents_from or answer.files_from or answer.users_from or answer.pushed):
+        names = ", ".join(each.node for each in answer.snapshots)
         print(f"Nothing is missing: the cluster engine has all agents and files of these nodes: {names}")
         print(
             "If a node with a copy is not listed: start it, wait until garrison cluster status shows it, and repeat this"
         )
         return 0
-    for each in answer["snapshots"]:
-        print(f"{each['node']}: {_copy_text(each)}")
+    for each in answer.snapshots:
+        print(f"{each.node}: {_copy_text(each)}")
     if options.accept_loss:
         print(f"{'Would delete' if options.dry_run else 'Deleted'} all that the cluster engine does not have")
     else:
         _print_restored(answer, "would be restored" if options.dry_run else "restored")
-    for name in answer["late"]:
+    for name in answer.late:
         print(f"WARNING: {name} has not applied it yet: see garrison cluster status", file=sys.stderr)
-    return 1 if answer["late"] else 0
+    return 1 if answer.late else 0
 
 
-def _copy_text(each: Mapping[str, Any]) -> str:
+def _copy_text(each: Snapshot) -> str:
     """Return `keeps 6 agents, keeps 12 files`; "keeps" marks data that the engine does not have."""
-    agents = f"{'keeps' if each['agents_alarm'] else 'has'} {each['agents']} agents"
-    return f"{agents}, {'keeps' if each['files_alarm'] else 'has'} {each['files']} shared files"
+    agents = f"{'keeps' if each.agents_alarm else 'has'} {each.agents} agents"
+    return f"{agents}, {'keeps' if each.files_alarm else 'has'} {each.files} shared files"
 
 
-def _print_restored(answer: Mapping[str, Any], word: str) -> None:
-    if (agents := answer["agents"]) is not None:
+def _print_restored(answer: RecoveryOutcome, word: str) -> None:
+    if (agents := answer.agents) is not None:
         print(
-            f"{agents['restored']} agents {word} from {answer['agents_from']}, {agents['present']} were registered "
+            f"{agents.restored} agents {word} from {answer.agents_from}, {agents.present} were registered "
             "already"
         )
-        for line in agents["left"]:
+        for line in agents.left:
             print(f"not restored: {line}", file=sys.stderr)
-        if agents["left_count"] > len(agents["left"]):
-            print(f"not restored: {agents['left_count'] - len(agents['left'])} more", file=sys.stderr)
-    if (files := answer["files"]) is not None:
-        print(f"{files['restored']} shared files {word} from {answer['files_from']}")
-    if answer["users_from"]:
-        print(f"users, roles and policies of the API {word} from {answer['users_from']}")
-    if answer["pushed"]:
-        print(f"version {answer['pushed']} of the pushed configuration {word}")
+        if agents.left_count > len(agents.left):
+            print(f"not restored: {agents.left_count - len(agents.left)} more", file=sys.stderr)
+    if (files := answer.files) is not None:
+        print(f"{files.restored} shared files {word} from {answer.files_from}")
+    if answer.users_from:
+        print(f"users, roles and policies of the API {word} from {answer.users_from}")
+    if answer.pushed:
+        print(f"version {answer.pushed} of the pushed configuration {word}")

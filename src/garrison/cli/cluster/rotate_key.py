@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cluster.control.client import add_home_option, answer_named
+from garrison.cluster.control.client import add_home_option, ask, find_home
+from garrison.cluster.questions.members import RotateKey
 
 ROTATION_TIMEOUT_S = 180.0
 """Every node stores the new key and connects with it before the answer. Half may give up during the reconnection of a
@@ -29,19 +30,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Print the nodes with the new key; return 1 when some lack it, with the next step."""
-    arguments = {"finish": options.finish, "force": options.force}
-    if options.key:
-        arguments["key"] = options.key
-    answer = answer_named(options.home, "rotate_key", arguments, timeout_s=ROTATION_TIMEOUT_S)
-    if answer is None:
-        return 1
-    print(
-        f"The new key is in use on: {', '.join(sorted(answer['nodes']))} (see <key> in their etc/ossec.conf)"
-    )
-    if answer["finished"]:
+    question = RotateKey(options.key or "", options.finish, options.force)
+    answer = ask(find_home(options.home), question, timeout_s=ROTATION_TIMEOUT_S)
+    print(f"The new key is in use on: {', '.join(sorted(answer.nodes))} (see <key> in their etc/ossec.conf)")
+    if answer.finished:
         print("The former key is no longer accepted.")
         return 0
-    print(f"These nodes use identities that were signed with the former key: {', '.join(answer['waiting'])}")
+    print(f"These nodes use identities that were signed with the former key: {', '.join(answer.waiting)}")
     print(
         "The former key is accepted for them until you issue new ones (garrison cluster issue NODE --replace)"
     )

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import argparse
-import json
 import os
 import sys
 import time
-from typing import Any
 
 from garrison.cli.cluster.status_text import status_text
-from garrison.cluster.control.client import add_home_option, answer_named
+from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home, print_json
+from garrison.cluster.questions.status import ShowClusterStatus
+from garrison.ground.errors import Refused
 
 NO_ANSWER = 3
 POLL_INTERVAL_S = 2.0
@@ -52,13 +52,15 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _show(options: argparse.Namespace, *, is_live: bool) -> int:
-    answer: dict[str, Any] | None = answer_named(options.home, "cluster_status")
-    if answer is None:
+    try:
+        answer = ask(find_home(options.home), ShowClusterStatus())
+    except (Refused, NotRunning) as error:
+        print(f"ERROR: {error}", file=sys.stderr)
         return NO_ANSWER
     if options.json:
-        print(json.dumps(answer, indent=2))
+        print_json(answer)
     else:
         is_colored = sys.stdout.isatty() and "NO_COLOR" not in os.environ
         clear = "\033[H\033[2J" if is_live else ""
         print(clear + status_text(answer, is_colored=is_colored), flush=True)
-    return int(answer["exit_status"])
+    return answer.exit_status

@@ -2,30 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
 from garrison.cli.cluster.tables import table
 from garrison.cli.time_text import utc_text
 from garrison.cluster.admission.plan import Reason
+from garrison.cluster.questions.status import ClusterStatus
 from garrison.cluster.roles import quorum
+from garrison.cluster.status.health import NodeView
+from garrison.cluster.status.report import NodeReport
 
 WORDS = {0: "healthy", 1: "needs attention", 2: "cannot do its work"}
 COLORS = {0: "32", 1: "33", 2: "31"}
 HEADER = "node role state agents events/s alerts/s waiting disk clock lag up version config".split()
 
 
-def status_text(answer: Mapping[str, Any], *, is_colored: bool = False) -> str:
+def status_text(answer: ClusterStatus, *, is_colored: bool = False) -> str:
     """Return the problems, then a table with one line for each node."""
-    view, status = answer["view"], int(answer["exit_status"])
-    title = f"Cluster {view['cluster']}" if view["cluster"] else f"Node {view['asked']}, alone"
+    view, status = answer.view, answer.exit_status
+    title = f"Cluster {view.cluster}" if view.cluster else f"Node {view.asked}, alone"
     lines = [_colored(f"{title}: {WORDS[status]}", COLORS[status], is_colored), _leadership(answer)]
-    for problem in answer["problems"]:
-        color = COLORS[2 if problem["severity"] == "critical" else 1]
-        word = _colored(problem["severity"].upper().ljust(8), color, is_colored)
-        where = f"{problem['node']}: " if problem["node"] else ""
-        lines += [f"  {word} {where}{problem['what']}", f"           -> {problem['do']}"]
-    rows = [_row(node, answer) for node in view["nodes"]]
+    for problem in answer.problems:
+        color = COLORS[2 if problem.severity == "critical" else 1]
+        word = _colored(problem.severity.upper().ljust(8), color, is_colored)
+        where = f"{problem.node}: " if problem.node else ""
+        lines += [f"  {word} {where}{problem.what}", f"           -> {problem.do}"]
+    rows = [_row(node, answer) for node in view.nodes]
     return "\n".join([*lines, "", table(HEADER, rows)])
 
 
@@ -33,51 +33,51 @@ def _colored(text: str, color: str, is_colored: bool) -> str:
     return f"\033[{color}m{text}\033[0m" if is_colored else text
 
 
-def _leadership(answer: Mapping[str, Any]) -> str:
-    view = answer["view"]
-    parts = [f"master {view['master']}" if view["master"] else "no master"]
-    if view["master_since"] is not None:
-        parts[0] += f" since {utc_text(view['master_since'])} (term {view['term']})"
-    if members := view["members"]:
-        up = sum(member["is_up"] for member in members)
+def _leadership(answer: ClusterStatus) -> str:
+    view = answer.view
+    parts = [f"master {view.master}" if view.master else "no master"]
+    if view.master_since is not None:
+        parts[0] += f" since {utc_text(view.master_since)} (term {view.term})"
+    if members := view.members:
+        up = sum(member.is_up for member in members)
         parts.append(f"{up} of {len(members)} engine members up, {quorum(len(members))} needed")
-    parts.append(f"{answer['agents']['known']} agents known")
-    if (losses := view["losses"])["lost"]:
-        ago = _span(max(0.0, answer["at"] - losses["last_at"]))
-        parts.append(f"{losses['lost']} of them lost their connection, the last {ago} ago")
+    parts.append(f"{answer.agents.known} agents known")
+    if (losses := view.losses).lost:
+        ago = _span(max(0.0, answer.at - losses.last_at))
+        parts.append(f"{losses.lost} of them lost their connection, the last {ago} ago")
     return ", ".join(parts)
 
 
-def _row(node: Mapping[str, Any], answer: Mapping[str, Any]) -> list[str]:
-    view, report = answer["view"], node["report"]
-    role = "master" if node["name"] == view["master"] else "worker"
+def _row(node: NodeView, answer: ClusterStatus) -> list[str]:
+    view, report = answer.view, node.report
+    role = "master" if node.name == view.master else "worker"
     if report is None:
-        state = "down" if node["is_down"] else "no answer"
-        return [node["name"], role, state, *["-"] * (len(HEADER) - 3)]
-    states = answer["agents"]["by_node"].get(node["name"], {})
+        state = "down" if node.is_down else "no answer"
+        return [node.name, role, state, *["-"] * (len(HEADER) - 3)]
+    states = answer.agents.by_node.get(node.name, {})
     pending = f" (+{states['pending']})" if states.get("pending") else ""
     return [
-        node["name"],
+        node.name,
         role,
         _state(report),
         f"{max(0, states.get('active', 0) - states.get('lost', 0))}{pending}",
-        f"{report['events_per_s']:.1f}",
-        f"{report['alerts_per_s']:.1f}",
-        _bytes(report["waiting_bytes"]),
-        f"{report['logs_free'] / report['logs_size']:.0%} free" if report["logs_size"] else "?",
-        f"{node['offset_s']:+.3f}s" if node["offset_s"] is not None else "?",
-        _lag(next((each["lag"] for each in view["members"] if each["node"] == node["name"]), None)),
-        _span(report["uptime_s"]),
-        report["version"],
-        report["config_digest"][:7] or "-",
+        f"{report.events_per_s:.1f}",
+        f"{report.alerts_per_s:.1f}",
+        _bytes(report.waiting_bytes),
+        f"{report.logs_free / report.logs_size:.0%} free" if report.logs_size else "?",
+        f"{node.offset_s:+.3f}s" if node.offset_s is not None else "?",
+        _lag(next((each.lag for each in view.members if each.node == node.name), None)),
+        _span(report.uptime_s),
+        report.version,
+        report.config_digest[:7] or "-",
     ]
 
 
-def _state(report: Mapping[str, Any]) -> str:
-    if report["engine"] != "connected":
-        return str(report["engine"])
-    if report["closed"]:
-        return "drained" if report["closed"] == Reason.DRAINING.value else "closed"
+def _state(report: NodeReport) -> str:
+    if report.engine != "connected":
+        return report.engine
+    if report.closed:
+        return "drained" if report.closed == Reason.DRAINING.value else "closed"
     return "ok"
 
 

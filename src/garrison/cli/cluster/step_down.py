@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cluster.control.client import add_home_option, answer_named
+from garrison.cluster.control.client import add_home_option, ask, find_home
+from garrison.cluster.questions.failover import StepDown
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -13,9 +14,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the new master; return 1 when no candidate could take over or no node answers."""
-    answer = answer_named(options.home, "step_down")
-    if answer is None:
-        return 1
-    print(f"{answer['former']} stepped down; {answer['master']} is the master now")
+    """Print the new master."""
+    answer = ask(find_home(options.home), StepDown())
+    print(f"{answer.former} stepped down; {answer.master} is the master now")
     return 0

@@ -6,8 +6,10 @@ cell.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterable, Sequence
+
+from garrison.cluster.questions.agents import ListedAgent
+from garrison.cluster.questions.nodes import HealthReport, ListedNode, NodeHealth, SyncPeriod
 
 USAGE = """
     cluster_control.py [-h] [-d] [-fn [FILTER_NODE ...]] [-fs [FILTER_STATUS ...]][-a | -l | -i [HEALTH]]
@@ -42,88 +44,87 @@ def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return "\n".join([layout % line for line in lines])
 
 
-def node_table(nodes: Iterable[Mapping[str, Any]]) -> str:
+def node_table(nodes: Iterable[ListedNode]) -> str:
     """Return the output of `-l`."""
-    rows = [[node["name"], node["type"], node["version"], node["address"]] for node in nodes]
+    rows = [[node.name, node.type, node.version, node.address] for node in nodes]
     return table(["name", "type", "version", "address"], rows)
 
 
-def agent_table(agents: Iterable[Mapping[str, Any]]) -> str:
+def agent_table(agents: Iterable[ListedAgent]) -> str:
     """Return the output of `-a`; missing values read `unknown`."""
     rows = [
         [
-            agent["id"],
-            agent["name"],
-            agent["ip"],
-            agent["status"],
-            agent["version"] or "unknown",
-            agent["node"] or "unknown",
+            agent.id,
+            agent.name,
+            agent.ip,
+            agent.status,
+            agent.version or "unknown",
+            agent.node or "unknown",
         ]
         for agent in agents
     ]
     return table(["id", "name", "ip", "status", "version", "node name"], rows)
 
 
-def health_brief(health: Mapping[str, Any]) -> str:
+def health_brief(health: HealthReport) -> str:
     """Return the output of `-i`: one line for each worker. With the printed newline it ends with an empty line."""
     workers = _workers(health)
-    text = f"Cluster name: {health['cluster']}\n\n"
+    text = f"Cluster name: {health.cluster}\n\n"
     text += f"Last completed synchronization for connected nodes ({len(workers)}):\n"
-    for node in sorted(workers, key=lambda node: str(node["name"])):
+    for node in sorted(workers, key=lambda node: node.name):
         text += (
-            f"    {node['name']} ({node['address']}): "
-            f"Integrity check: {_end(node['integrity_check'])} | "
-            f"Integrity sync: {_end(node['integrity_sync'])} | "
-            f"Agents-info: {_end(node['agents_info'])} | "
-            f"Agent-groups: {_end(node['agent_groups'])} | "
-            f"Agent-groups full: {_end(node['agent_groups_full'])} | "
-            f"Last keep alive: {node['last_keep_alive'] or 'n/a'}.\n"
+            f"    {node.name} ({node.address}): "
+            f"Integrity check: {_end(node.integrity_check)} | "
+            f"Integrity sync: {_end(node.integrity_sync)} | "
+            "Agents-info: n/a | "
+            "Agent-groups: n/a | "
+            "Agent-groups full: n/a | "
+            f"Last keep alive: {node.last_keep_alive or 'n/a'}.\n"
         )
     return text
 
 
-def health_full(health: Mapping[str, Any]) -> str:
+def health_full(health: HealthReport) -> str:
     """Return the output of `-i more`: one block for each node by name; the master has no status part."""
-    text = f"Cluster name: {health['cluster']}\n\nConnected nodes ({len(_workers(health))}):\n\n"
-    for node in sorted(health["nodes"], key=lambda node: str(node["name"])):
+    text = f"Cluster name: {health.cluster}\n\nConnected nodes ({len(_workers(health))}):\n\n"
+    for node in sorted(health.nodes, key=lambda node: node.name):
         text += _node_block(node) + "\n"
     return text.removesuffix("\n")
 
 
-def _node_block(node: Mapping[str, Any]) -> str:
-    text = f"    {node['name']} ({node['address']})\n"
-    text += f"        Version: {node['version']}\n"
-    text += f"        Type: {node['type']}\n"
-    text += f"        Active agents: {node['active_agents']}\n"
-    if node["type"] == "worker":
+def _node_block(node: NodeHealth) -> str:
+    text = f"    {node.name} ({node.address})\n"
+    text += f"        Version: {node.version}\n"
+    text += f"        Type: {node.type}\n"
+    text += f"        Active agents: {node.active_agents}\n"
+    if node.type == "worker":
         text += _status_part(node)
     return text
 
 
-def _status_part(node: Mapping[str, Any]) -> str:
-    sync = node["integrity_sync"] or {}
-    info = node["agents_info"] or {}
-    shared, missing, extra = (sync.get(name, 0) for name in ("shared", "missing", "extra"))
+def _status_part(node: NodeHealth) -> str:
+    sync = node.integrity_sync
+    shared, missing, extra = (sync.shared, sync.missing, sync.extra) if sync else (0, 0, 0)
     lines = [
         "        Status:",
         "            Last keep Alive:",
-        f"                Last received: {node['last_keep_alive'] or 'n/a'}.",
+        f"                Last received: {node.last_keep_alive or 'n/a'}.",
         "            Integrity check:",
-        f"                Last integrity check: {_span(node['integrity_check'])}.",
+        f"                Last integrity check: {_span(node.integrity_check)}.",
         "                Permission to check integrity: True.",
         "            Integrity sync:",
-        f"                Last integrity synchronization: {_span(node['integrity_sync'])}.",
+        f"                Last integrity synchronization: {_span(node.integrity_sync)}.",
         f"                Synchronized files: Shared: {shared} | Missing: {missing} | Extra: {extra}.",
         "            Agents-info:",
-        f"                Last synchronization: {_span(node['agents_info'])}.",
-        f"                Number of synchronized chunks: {info.get('chunks', 0)}.",
+        f"                Last synchronization: {_span(None)}.",
+        "                Number of synchronized chunks: 0.",
         "                Permission to synchronize agent-info: True.",
     ]
-    for title, key in (("Agents-groups", "agent_groups"), ("Agents-groups full", "agent_groups_full")):
+    for title in ("Agents-groups", "Agents-groups full"):
         lines += [
             f"            {title}:",
-            f"                Last synchronization: {_span(node[key])}.",
-            f"                Number of synchronized chunks: {(node[key] or {}).get('chunks', 0)}.",
+            f"                Last synchronization: {_span(None)}.",
+            "                Number of synchronized chunks: 0.",
         ]
     return "\n".join(lines) + "\n"
 
@@ -135,15 +136,13 @@ def duration(seconds: float | None) -> str:
     return "0.001s" if seconds < 0.0005 else f"{round(seconds, 3)}s"
 
 
-def _span(period: Mapping[str, Any] | None) -> str:
-    period = period or {}
-    begin, end = period.get("start") or "n/a", period.get("end") or "n/a"
-    return f"{duration(period.get('duration_s'))} ({begin} - {end})"
+def _span(period: SyncPeriod | None) -> str:
+    return f"{duration(period.duration_s)} ({period.start} - {period.end})" if period else "n/a (n/a - n/a)"
 
 
-def _end(period: Mapping[str, Any] | None) -> str:
-    return str((period or {}).get("end") or "n/a")
+def _end(period: SyncPeriod | None) -> str:
+    return period.end if period else "n/a"
 
 
-def _workers(health: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    return [node for node in health["nodes"] if node["type"] == "worker"]
+def _workers(health: HealthReport) -> list[NodeHealth]:
+    return [node for node in health.nodes if node.type == "worker"]

@@ -6,8 +6,9 @@ import argparse
 import sys
 from pathlib import Path
 
-from garrison.cluster.balance.proxy_conf import BalancedNode, Balancing, haproxy_conf, nginx_conf
-from garrison.cluster.control.client import NotRunning, add_home_option, exchange, find_home
+from garrison.cluster.balance.proxy_conf import Balancing, haproxy_conf, nginx_conf
+from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home
+from garrison.cluster.questions.nodes import ListBalancedNodes
 from garrison.ground.errors import Refused
 
 
@@ -37,7 +38,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Print the configuration; return 1 when no node answers."""
+    """Print the configuration."""
     settings = Balancing(
         bind=arguments.bind,
         agent_port=arguments.agent_port,
@@ -48,7 +49,7 @@ def run(arguments: argparse.Namespace) -> int:
         folder=Path(arguments.folder).absolute(),
     )
     try:
-        nodes = [BalancedNode(**row) for row in exchange(find_home(arguments.home), "balanced_nodes")]
+        nodes = ask(find_home(arguments.home), ListBalancedNodes())
         print((nginx_conf if arguments.kind == "nginx" else haproxy_conf)(nodes, settings), end="")
     except (NotRunning, Refused) as error:
         print(f"ERROR: {error}", file=sys.stderr)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import logging
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.balance import state as batches
@@ -21,6 +20,7 @@ from garrison.cluster.balance.plan import (
 )
 from garrison.cluster.balance.state import REFUSED_FOR_S, AgentPlacement, BalanceState, Health
 from garrison.cluster.drain.store import DrainMarks
+from garrison.cluster.questions.failover import PlannedShare, RebalancePreview, RebalanceProgress
 from garrison.config.model import BalanceConfig
 from garrison.fabric.lease_store import Lease
 from garrison.fabric.presence_store import NodeInfo, Presence
@@ -240,45 +240,34 @@ class Balancer:
 
     # -- reports ------------------------------------------------------------------------------------------------------
 
-    def preview(self, settings: BalanceSettings) -> dict[str, Any]:
+    def preview(self, settings: BalanceSettings) -> RebalancePreview:
         """Return the plan for now, without moving agents."""
         made = self._plan(settings, self._clock.monotonic())
-        return {
-            **preview_of(self._nodes(), made, settings),
-            "why_not": batches.blocker(self.health()),
-            "automatic": self._config.enabled,
-            "pinned": len(self._state.pinned),
-        }
+        return RebalancePreview(
+            balanced=made.is_balanced,
+            tolerance_percent=round(settings.tolerance * 100),
+            nodes=[share_of(node, made) for node in self._nodes()],
+            why_not=batches.blocker(self.health()),
+            automatic=self._config.enabled,
+            pinned=len(self._state.pinned),
+        )
 
-    def progress(self) -> dict[str, Any]:
+    def progress(self) -> RebalanceProgress:
         """Return the progress of requested balancing; `outcome` says how the last request ended."""
         batch = self._state.batch
-        return {
-            "running": self._requested is not None,
-            "outcome": self._outcome,
-            "moved": self._state.moved,
-            "under_way": len(batch.left) if batch is not None else 0,
-            "pinned": len(self._state.pinned),
-        }
+        return RebalanceProgress(
+            running=self._requested is not None,
+            outcome=self._outcome,
+            moved=self._state.moved,
+            under_way=len(batch.left) if batch is not None else 0,
+            pinned=len(self._state.pinned),
+        )
 
 
-def preview_of(nodes: Sequence[NodeLoad], made: BalancePlan, settings: BalanceSettings) -> dict[str, Any]:
-    """Return the plan for tools: the load of each node, and how many agents it gives away."""
-    gives = {name: sum(move.node == name for move in made.moves) for name in made.loads}
-    return {
-        "balanced": made.is_balanced,
-        "tolerance_percent": round(settings.tolerance * 100),
-        "nodes": [
-            {
-                "name": node.name,
-                "agents": node.agents,
-                "events_per_s": node.events_per_s,
-                "load": round(made.loads[node.name], 1),
-                "gives": gives[node.name],
-            }
-            for node in nodes
-        ],
-    }
+def share_of(node: NodeLoad, made: BalancePlan) -> PlannedShare:
+    """Return a node's part of the plan for tools."""
+    gives = sum(move.node == node.name for move in made.moves)
+    return PlannedShare(node.agents, node.events_per_s, round(made.loads[node.name], 1), node.name, gives)
 
 
 def _load_of(node_info: NodeInfo) -> NodeLoad:

@@ -12,13 +12,26 @@ import argparse
 import json
 import os
 import socket
-import sys
+from dataclasses import fields, is_dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from msgspec import Struct, field
+from msgspec.structs import asdict
+
 from garrison.ground.errors import GarrisonError, PeerError, Refused
 from garrison.ground.log import printable
-from garrison.ground.questions import TABLE, A, Question, answer_type, convert, plain
+from garrison.ground.questions import (
+    TABLE,
+    A,
+    Document,
+    Question,
+    answer_type,
+    convert,
+    decode,
+    encode,
+    plain,
+)
 from garrison.ground.unix_path import short_socket_path
 
 SOCKET = "queue/sockets/control"
@@ -28,6 +41,27 @@ MAX_ANSWER_BYTES = 256 * 1024 * 1024
 
 class NotRunning(GarrisonError):
     """No node runs in this home folder."""
+
+
+class ToolRequest(Struct, frozen=True):
+    """The line of a tool: the name of a question, and its members."""
+
+    command: str
+    arguments: Document = field(default_factory=dict)
+
+
+class ToolRefusal(Struct, frozen=True):
+    """An error with its number in the stock API."""
+
+    code: int
+    message: str
+
+
+class ToolReply(Struct, omit_defaults=True, frozen=True):
+    """The line of the node: the answer, or an error."""
+
+    data: Any = None
+    error: ToolRefusal | None = None
 
 
 def find_home(argument: str | None = None) -> Path:
@@ -43,16 +77,17 @@ def ask(home: Path, question: Question[A], *, timeout_s: float = 20.0) -> A:
     """Return the node's answer. `Refused` has the code and message of an error; `NotRunning` means no answer."""
     data = exchange(home, TABLE[type(question)].name, plain(question), timeout_s=timeout_s)
     try:
-        return convert(data, answer_type(question))
+        answer: A = _shown(convert(data, answer_type(question)))
     except PeerError as error:
         raise Refused(f"the node sent an invalid answer: {error.reason}", 1000) from error
+    return answer
 
 
 def exchange(
     home: Path, command: str, arguments: dict[str, Any] | None = None, *, timeout_s: float = 20.0
 ) -> Any:
     """Send one line and return the plain data of the answer, with the errors of `ask`."""
-    question = json.dumps({"command": command, "arguments": arguments or {}}).encode() + b"\n"
+    question = encode(ToolRequest(command, arguments or {})) + b"\n"
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as link:
             link.settimeout(timeout_s)
@@ -88,12 +123,12 @@ def _read_line(link: socket.socket) -> bytes:
 
 def _data_of(answer: bytes) -> Any:
     try:
-        fields = json.loads(answer)
-    except ValueError as error:
+        reply = decode(answer, ToolReply)
+    except PeerError as error:
         raise NotRunning("the node closed the connection without an answer") from error
-    if "error" in fields:
-        raise Refused(_shown(str(fields["error"]["message"])), int(fields["error"]["code"]))
-    return _shown(fields["data"])
+    if reply.error is not None:
+        raise Refused(_shown(reply.error.message), reply.error.code)
+    return reply.data
 
 
 def _shown(value: Any) -> Any:
@@ -101,8 +136,12 @@ def _shown(value: Any) -> Any:
     them."""
     if isinstance(value, str):
         return printable(value, None, keeps="\n\t")
-    if isinstance(value, list):
-        return [_shown(each) for each in value]
+    if isinstance(value, list | tuple):
+        return type(value)(map(_shown, value))
+    if isinstance(value, Struct):
+        return type(value)(**{name: _shown(each) for name, each in asdict(value).items()})
+    if is_dataclass(type(value)):
+        return replace(value, **{each.name: _shown(getattr(value, each.name)) for each in fields(value)})
     if isinstance(value, dict):
         return {_shown(name): _shown(each) for name, each in value.items()}
     return value
@@ -111,19 +150,6 @@ def _shown(value: Any) -> Any:
 def add_home_option(parser: argparse.ArgumentParser) -> None:
     """Add the option `--home` to a tool that calls a node."""
     parser.add_argument("--home", help="home folder of a running node (default: GARRISON_HOME)")
-
-
-def answer_named(
-    home: str | None, command: str, arguments: dict[str, Any] | None = None, *, timeout_s: float = 20.0
-) -> Any:
-    """Return the node's answer. After an error, print it on standard error and return None."""
-    try:
-        return exchange(find_home(home), command, arguments, timeout_s=timeout_s)
-    except Refused as error:
-        print(f"ERROR: {error.message}", file=sys.stderr)
-    except GarrisonError as error:
-        print(f"ERROR: {error}", file=sys.stderr)
-    return None
 
 
 def print_json(answer: object) -> None:

@@ -6,46 +6,24 @@ One call to a node names up to MAX_IN_A_CALL agents, because a node refuses more
 from __future__ import annotations
 
 import asyncio
-import json
 import logging
 from collections.abc import Iterable, Sequence
 
-import msgspec
-from msgspec import Struct
-
-from garrison.cluster.control import arguments
 from garrison.cluster.control.agents_serve import ConnectedAgents
-from garrison.cluster.control.arguments import Arguments
+from garrison.cluster.questions.agents import MAX_IN_A_CALL, SendToOwnAgents, SentToAgents, agent_id
 from garrison.fabric.client import EngineLink
+from garrison.fabric.dispatcher import ask_over
 from garrison.ground.batches import batched
-from garrison.ground.errors import FabricError, PeerError, Refused
+from garrison.ground.errors import FabricError, Refused
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire import control
 
 log = logging.getLogger(__name__)
 
-MAX_IN_A_CALL = 500
-"""Halved, an order to many agents needs more calls; doubled, the answer may come too late."""
 
 MAX_AT_ONCE = 200
 """Orders that an acceptor process gets before it answers the first one. Halved, an order to many agents takes longer;
 doubled, more orders wait in memory."""
-CALL_WITHIN_S = 5.0
-"""Time for a node's answer. Halved, agents of a busy node count as missed; doubled, a node that is down delays the
-order for longer."""
-
-
-class _Sent(Struct):
-    """A node's answer: the agents that the message was sent to."""
-
-    sent: list[str]
-
-
-def _sent(answer: bytes) -> set[str]:
-    try:
-        return set(msgspec.json.decode(answer, type=_Sent).sent)
-    except (msgspec.MsgspecError, RecursionError) as error:
-        raise PeerError("its answer has no list of reached agents") from error
 
 
 class Delivery:
@@ -72,13 +50,11 @@ class Delivery:
         if node == self._link.node_name:
             return await self._send_here(identities, message)
         reached: set[str] = set()
-        for at in range(0, len(identities), MAX_IN_A_CALL):
-            some = list(identities[at : at + MAX_IN_A_CALL])
-            question = json.dumps({"ids": some, "message": message.decode("latin-1")}).encode()
+        for some in batched(identities, MAX_IN_A_CALL):
             try:
-                answer = await self._link.call(node, "send_controls", question, CALL_WITHIN_S)
-                reached |= _sent(answer).intersection(some)
-            except (FabricError, Refused, PeerError) as error:
+                answer = await ask_over(self._link, node, SendToOwnAgents(some, message.decode("latin-1")))
+                reached |= set(answer.sent).intersection(some)
+            except (FabricError, Refused) as error:
                 log.debug("node %s did not pass a message on: %s", node, error)
                 return reached
         return reached
@@ -92,10 +68,9 @@ class Delivery:
             sent.update(identity for identity, is_sent in zip(some, answers, strict=True) if is_sent)
         return sent
 
-    async def send_controls(self, given: Arguments) -> dict[str, list[str]]:
+    async def send_controls(self, asked: SendToOwnAgents) -> SentToAgents:
         """Send another node's control message to agents that are connected here."""
-        message = arguments.text(given, "message", most=60_000).encode("latin-1", "replace")
+        message = asked.message.encode("latin-1", "replace")
         if not control.is_control(message):
             raise Refused("not a control message", 1000)
-        identities = arguments.agent_ids(given, "ids", most=MAX_IN_A_CALL)
-        return {"sent": sorted(await self._send_here(identities, message))}
+        return SentToAgents(sorted(await self._send_here([agent_id(each) for each in asked.ids], message)))

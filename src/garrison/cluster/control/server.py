@@ -1,13 +1,12 @@
 """Serves commands to the tools on this host through a Unix socket. Each connection has one JSON line in each direction.
 
-Only accounts that may enter the home folder reach the socket (mode 0660). Size and time of a question are limited. The
-commands are a fixed table, and each command checks its own arguments.
+Only accounts that may enter the home folder reach the socket (mode 0660). Size and time of a question are limited. Each
+question is decoded by the type in its row.
 """
 
 from __future__ import annotations
 
 import asyncio
-import json
 import logging
 import os
 import pwd
@@ -15,14 +14,12 @@ import socket
 import struct
 from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
-from typing import Any, Protocol, runtime_checkable
+from typing import Any
 
-import orjson
-
-from garrison.fabric.dispatcher import Dispatcher
+from garrison.cluster.control.client import ToolRefusal, ToolReply, ToolRequest
 from garrison.ground.errors import EngineAway, EngineLost, FabricError, GarrisonError, Refused
 from garrison.ground.log import printable
-from garrison.ground.questions import Question, plain, read_question
+from garrison.ground.questions import Question, encode, read_question
 from garrison.ground.tasks import Stop
 from garrison.ground.unix_path import short_socket_path
 
@@ -34,31 +31,18 @@ MAX_QUESTION_BYTES = 512 * 1024
 QUESTION_WITHIN_S = 10.0
 """Halved, a tool on a busy host is cut off; doubled, a silent connection stays open for longer."""
 
-CALLER = "asked_by"
-"""Argument with the account of the caller. The server overwrites any value that the question has there."""
 
-Command = Callable[[Mapping[str, Any]], Awaitable[Any]]
-
-
-@runtime_checkable
-class CommandSet(Protocol):
-    """The commands of one topic."""
-
-    def table(self) -> Mapping[str, Command]:
-        """Return the commands for tools on this host, by name."""
-        ...
-
-    def serve_nodes(self) -> None:
-        """Register the commands that other nodes may call."""
-        ...
+RunCommand = Callable[[Question[Any], str], Awaitable[Any]]
+"""Returns the answer to a question of an account."""
 
 
 class ControlServer:
-    """Serves `commands` on a Unix socket in the home folder."""
+    """Serves the questions of `kinds`, by name, on a Unix socket in the home folder."""
 
-    def __init__(self, path: Path, commands: Mapping[str, Command]) -> None:
+    def __init__(self, path: Path, kinds: Mapping[str, type[Question[Any]]], run: RunCommand) -> None:
         self._path = path
-        self._commands = commands
+        self._kinds = kinds
+        self._run = run
 
     async def run(self, stop: Stop) -> None:
         """Listen until `stop`, then remove the socket file."""
@@ -83,12 +67,24 @@ class ControlServer:
         try:
             async with asyncio.timeout(QUESTION_WITHIN_S):
                 question = await reader.readline()
-            writer.write(await answer(question, self._commands, who=_who(writer)))
+            writer.write(await self.answer(question, _who(writer)))
             await writer.drain()
         except (TimeoutError, ValueError, ConnectionError) as error:
             log.debug("control connection ended: %s", error)
         finally:
             writer.close()
+
+    async def answer(self, line: bytes, who: str) -> bytes:
+        """Return the line that answers a line of the account `who`."""
+        try:
+            request = read_question(line, ToolRequest)
+            if request.command not in self._kinds:
+                raise Refused(f"unknown command '{printable(request.command, 40)}'", 1000)
+            question = read_question(request.arguments, self._kinds[request.command])
+            reply = ToolReply(data=await self._run(question, who))
+        except GarrisonError as error:
+            reply = ToolReply(error=_refusal(error))
+        return encode(reply) + b"\n"
 
 
 def _who(writer: asyncio.StreamWriter) -> str:
@@ -105,55 +101,14 @@ def _who(writer: asyncio.StreamWriter) -> str:
         return f"uid {uid}"
 
 
-async def answer(question: bytes, commands: Mapping[str, Command], *, who: str = "?") -> bytes:
-    """Return the line that answers `question`: `{"data": ...}` or `{"error": {"code", "message"}}`."""
-    try:
-        name, arguments = decode_question(question)
-        command = commands.get(name)
-        if command is None:
-            raise Refused(f"unknown command '{printable(name, 40)}'", 1000)
-        outcome: dict[str, Any] = {"data": await command({**arguments, CALLER: who})}
-    except Refused as error:
-        outcome = {"error": {"code": error.code, "message": error.message}}
-    except EngineLost as error:
-        outcome = {"error": {"code": 3023, "message": str(error)}}
-    except EngineAway as error:
-        text = f"The cluster engine is away: {error}. See garrison cluster status"
-        outcome = {"error": {"code": 3023, "message": text}}
-    except FabricError as error:
-        outcome = {"error": {"code": 3018, "message": f"Error sending request: {error}"}}
-    except GarrisonError as error:
-        outcome = {"error": {"code": 1000, "message": str(error)}}
-    return encode_outcome(outcome) + b"\n"
-
-
-def encode_outcome(outcome: Mapping[str, Any]) -> bytes:
-    """Return the outcome as JSON. This encoder writes a list of 100,000 agents ten times faster than the standard
-    one."""
-    try:
-        return orjson.dumps(outcome)
-    except TypeError:  # a text that UTF-8 cannot represent
-        return json.dumps(outcome, separators=(",", ":")).encode()
-
-
-def decode_question(question: bytes) -> tuple[str, Mapping[str, Any]]:
-    """Return the command and its arguments; `Refused` for an invalid question."""
-    try:
-        fields = json.loads(question)
-    except ValueError as error:
-        raise Refused("the question is not JSON", 1000) from error
-    if not isinstance(fields, dict) or not isinstance(fields.get("command"), str):
-        raise Refused("the question has no command", 1000)
-    arguments = fields.get("arguments", {})
-    if not isinstance(arguments, dict):
-        raise Refused("arguments are not an object", 1000)
-    return fields["command"], arguments
-
-
-def as_command(dispatcher: Dispatcher, kind: type[Question[Any]]) -> Command:
-    """Return the command that answers a typed question."""
-
-    async def command(given: Mapping[str, Any]) -> Any:
-        return plain(await dispatcher.run(read_question(dict(given), kind), given[CALLER]))
-
-    return command
+def _refusal(error: GarrisonError) -> ToolRefusal:
+    match error:
+        case Refused():
+            return ToolRefusal(error.code, error.message)
+        case EngineLost():
+            return ToolRefusal(3023, str(error))
+        case EngineAway():
+            return ToolRefusal(3023, f"The cluster engine is away: {error}. See garrison cluster status")
+        case FabricError():
+            return ToolRefusal(3018, f"Error sending request: {error}")
+    return ToolRefusal(1000, str(error))

@@ -4,32 +4,29 @@ agents."""
 from __future__ import annotations
 
 import asyncio
-import json
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict
-from typing import Any
 
-from garrison.cluster.commands import CommandDependencies, as_call
-from garrison.cluster.control import arguments
-from garrison.cluster.control.arguments import Arguments
-from garrison.cluster.control.master_only import MasterOnly
-from garrison.cluster.control.server import Command
+from msgspec.structs import replace
+
+from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.drain.plan import NeighborNode, blocker
 from garrison.cluster.drain.serve import Draining
 from garrison.cluster.drain.store import DrainMark, DrainMarks
+from garrison.cluster.questions.failover import (
+    DrainNode,
+    DrainOutcome,
+    DrainProgress,
+    ShowDrain,
+    ShowOwnDrain,
+    UndrainNode,
+    UndrainOutcome,
+)
+from garrison.fabric.dispatcher import handler
 from garrison.fabric.link import NodeAway
 from garrison.fabric.presence_store import NodeInfo
 from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, Refused
+from garrison.ground.errors import Refused
 from garrison.ground.log import ClusterAdapter
-
-PASSED_ON_WITHIN_S = 15.0
-"""Time for the master's answer. Halved, a drain seems to fail on a busy master; doubled, a tool waits for longer when
-the master is down."""
-
-PROGRESS_WITHIN_S = 5.0
-"""Time for the drained node's answer. Halved, a busy node shows no progress; doubled, a tool waits for longer when the
-node is down."""
 
 UNKNOWN_ROOM = 10_000
 """Free places that a node of an earlier release is assumed to have, because it does not report them."""
@@ -66,37 +63,17 @@ class DrainCommands:
         self._marks = marks
         self._draining = draining
         self._clock = clock
-        self._master = MasterOnly(deps.link, deps.lease, clock)
         self._one_at_a_time = asyncio.Lock()
 
-    def table(self) -> Mapping[str, Command]:
-        """Return the commands for tools on this host, by name."""
-        return {"drain": self.drain, "undrain": self.undrain, "drain_progress": self.progress}
-
-    def serve_nodes(self) -> None:
-        """Register the commands that other nodes may call."""
-        link = self._deps.link
-        link.serve("drain", as_call(self._drain_here))
-        link.serve("undrain", as_call(self._undrain_here))
-        link.serve("drain_progress", as_call(self._own_progress))
-
-    async def drain(self, given: Arguments) -> Any:
-        """Close a node to new agents and move its own away; refused while the other nodes have no room for them."""
-        return await self._master.do("drain", given, self._drain_here, PASSED_ON_WITHIN_S)
-
-    async def undrain(self, given: Arguments) -> Any:
-        """Open the node to agents again."""
-        return await self._master.do("undrain", given, self._undrain_here, PASSED_ON_WITHIN_S)
-
-    async def _drain_here(self, given: Arguments) -> dict[str, Any]:
-        node = arguments.text(given, "node", most=128)
-        is_forced = arguments.flag(given, "force")
+    @handler
+    async def _drain(self, asked: DrainNode) -> DrainOutcome:
+        node, is_forced = asked.node, asked.force
         async with self._one_at_a_time:
-            self._master.require_master()
+            self._deps.dispatcher.require_master()
             node_infos = {node_info.name: node_info for node_info in self._deps.presence.nodes()}
             before = self._marks.all().get(node)
             if before is not None and (before.forced or not is_forced):
-                return {"node": node, "was_drained": True}
+                return DrainOutcome(node, was_drained=True)
             node_info = node_infos.get(node)
             if node_info is None:
                 known = ", ".join(sorted(node_infos))
@@ -112,35 +89,29 @@ class DrainCommands:
                 )
             await self._marks.mark(node, DrainMark(at=self._clock.now().timestamp(), forced=is_forced))
             log.info("%s is drained%s", node, " by force" if is_forced else "")
-        return {"node": node, "was_drained": before is not None}
+        return DrainOutcome(node, was_drained=before is not None)
 
-    async def _undrain_here(self, given: Arguments) -> dict[str, Any]:
-        node = arguments.text(given, "node", most=128)
+    @handler
+    async def _undrain(self, asked: UndrainNode) -> UndrainOutcome:
+        node = asked.node
         async with self._one_at_a_time:
-            self._master.require_master()
+            self._deps.dispatcher.require_master()
             was = await self._marks.unmark(node)
             known = {node_info.name for node_info in self._deps.presence.nodes()}
             if not was and node not in known:
                 raise Refused(f"Node {node!r} is not alive and not drained", 1730)
             if was:
                 log.info("%s is no longer drained", node)
-        return {"node": node, "was_drained": was, "is_live": node in known}
+        return UndrainOutcome(node, was_drained=was, is_live=node in known)
 
-    async def progress(self, given: Arguments) -> Any:
-        """Return the progress of a drain, as the drained node reports it."""
-        node = arguments.text(given, "node", most=128)
-        if node == self._deps.link.node_name:
-            return await self._own_progress({})
+    @handler
+    async def _progress(self, asked: ShowDrain) -> DrainProgress:
         try:
-            answer = await self._deps.link.call(node, "drain_progress", b"{}", PROGRESS_WITHIN_S)
+            return await self._deps.dispatcher.ask(asked.node, ShowOwnDrain())
         except NodeAway as error:
-            raise Refused(f"Node {node!r} does not answer", 1730) from error
-        try:
-            return json.loads(answer)
-        except (ValueError, RecursionError) as error:
-            raise FabricError(f"node {node} sent an invalid answer") from error
+            raise Refused(f"Node {asked.node!r} does not answer", 1730) from error
 
-    async def _own_progress(self, given: Arguments) -> dict[str, Any]:
+    @handler
+    async def _own_progress(self, asked: ShowOwnDrain) -> DrainProgress:
         name = self._deps.link.node_name
-        values = asdict(self._draining.progress())
-        return {"node": name, **values, "is_master": self._deps.lease.holder() == name}
+        return replace(self._draining.progress(), node=name, is_master=self._deps.lease.holder() == name)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
-from typing import Literal, Protocol
+from typing import Protocol
 
 from garrison.cluster.drain.plan import DrainState, DrainView, NeighborNode, next_batch
 from garrison.cluster.drain.store import DrainMarks
+from garrison.cluster.questions.failover import DrainPhase, DrainProgress
 from garrison.ground.clock import Clock
 from garrison.ground.tasks import Stop, every
 
@@ -21,9 +21,6 @@ MAX_NAMED = 20
 """Missing agents that are named in the progress. Halved, fewer can be looked up; doubled, the answer is longer."""
 
 
-State = Literal["open", "draining", "drained"]
-
-
 class Movable(Protocol):
     """The agents' server, as far as a drain uses it."""
 
@@ -34,18 +31,6 @@ class Movable(Protocol):
     def departing(self) -> int:
         """Return the number of connections that are still read after their agents were asked to leave."""
         ...
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DrainProgress:
-    """The progress of a drain. `strayed` has some of the agents that left and were not seen on another node."""
-
-    state: State
-    agents: int
-    moved: int
-    under_way: int
-    strayed: tuple[str, ...]
-    strayed_count: int
 
 
 class Draining:
@@ -72,7 +57,7 @@ class Draining:
         self._set_draining = set_draining
         self._is_flushed = is_flushed
         self._drain_state = DrainState()
-        self._last_phase: State = "open"
+        self._last_phase: DrainPhase = "open"
         marks.on_change(self._mark_changed)
 
     def _mark_changed(self) -> None:
@@ -109,7 +94,7 @@ class Draining:
         here = len(self._agents.connected_ids()) if self._agents is not None else 0
         is_read = self._agents is None or not self._agents.departing()
         drain_state = self._drain_state
-        state: State = "open"
+        state: DrainPhase = "open"
         if self._marks.own() is not None:
             state = "drained" if not here and is_read and self._is_flushed() else "draining"
         return DrainProgress(

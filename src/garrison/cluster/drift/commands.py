@@ -3,33 +3,33 @@
 from __future__ import annotations
 
 import asyncio
-import json
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import asdict
-from typing import Any
+from dataclasses import replace
 
-from garrison.cluster.commands import CommandDependencies, as_call
-from garrison.cluster.control import arguments
-from garrison.cluster.control.arguments import Arguments
-from garrison.cluster.control.server import Command
-from garrison.cluster.drift.compare import SECRET_FILES, NodeSettings, drift_of, hmac_of, masked
-from garrison.cluster.drift.message import (
-    MAX_ANSWER_BYTES,
+from garrison.cluster.commands import CommandDependencies
+from garrison.cluster.drift.compare import (
     MAX_LISTED_FILES,
     MAX_TEXT,
     MAX_UNAPPLIED,
-    decode_settings,
-    encode_settings,
+    SECRET_FILES,
+    Drift,
+    NodeSettings,
+    drift_of,
+    hmac_of,
+    masked,
 )
+from garrison.cluster.questions.configuration import ShowDrift, ShowOwnSettings
 from garrison.cluster.settings.serve import PushedConfig
 from garrison.config.load import digest_of_texts, load_layers, load_text
 from garrison.config.settings import Setting, settings_of_options, settings_of_xml
+from garrison.fabric.dispatcher import gather_answers, handler
 from garrison.ground.entropy import Entropy
-from garrison.ground.errors import ConfigError, FabricError, PeerError, Refused
+from garrison.ground.errors import ConfigError, PeerError, Refused
+from garrison.ground.questions import encode
 
-ANSWER_WITHIN_S = 5.0
-"""Time for a node's settings. Halved, a busy node is reported as silent; doubled, a node that is down delays the answer
-for longer."""
+MAX_ANSWER_BYTES = 900_000
+"""Size of one answer, a little below the limit of a call. Halved, nodes with many settings cannot answer; doubled, the
+call fails."""
 
 SHOWN_DIGEST = 16
 """Characters of a digest. Halved, different files may look equal; doubled, the answers are longer."""
@@ -54,57 +54,34 @@ class DriftCommands:
         self._entropy = entropy
         self._unapplied = unapplied
 
-    def table(self) -> Mapping[str, Command]:
-        """Return the commands for tools on this host, by name."""
-        return {"drift": self.drift}
-
-    def serve_nodes(self) -> None:
-        """Register the commands that other nodes may call."""
-        self._deps.link.serve("own_settings", as_call(self._own_settings))
-
-    async def drift(self, given: Arguments) -> Any:
-        """Return all differences, and the nodes that did not answer with the reason."""
+    @handler
+    async def _drift(self, asked: ShowDrift) -> Drift:
         nonce = self._entropy.bytes(32)
         names = [node_info.name for node_info in self._deps.presence.nodes()]
-        answers = await asyncio.gather(*(self._settings_of(name, nonce) for name in names))
-        found = [answer for answer in answers if isinstance(answer, NodeSettings)]
-        silent = {
-            name: answer for name, answer in zip(names, answers, strict=True) if isinstance(answer, str)
-        }
+        found, failures = await gather_answers({name: self._settings_of(name, nonce) for name in names})
         truth = self._deps.shared.truth()
         drift = drift_of(
-            found,
-            silent,
+            list(found.values()),
+            {name: str(error) for name, error in failures.items()},
             newest=self._pushed.newest().number,
             truth=None if truth is None else _shown_digests(truth, nonce),
         )
-        return {**asdict(drift), "nodes": names, "clean": drift.is_clean}
+        return replace(drift, nodes=tuple(names))
 
-    async def _settings_of(self, node: str, nonce: bytes) -> NodeSettings | str:
-        """Return the node's settings, or the reason why they are unknown."""
+    async def _settings_of(self, node: str, nonce: bytes) -> NodeSettings:
         if node == self._deps.link.node_name:
             return await self._own(nonce)
-        question = json.dumps({"nonce": nonce.hex()}).encode()
-        try:
-            answer = await self._deps.link.call(node, "own_settings", question, ANSWER_WITHIN_S)
-            return decode_settings(json.loads(answer), node)
-        except (FabricError, Refused, PeerError) as error:
-            return str(error)
-        except (ValueError, RecursionError):
-            return "it sent an invalid answer"
+        found = await self._deps.dispatcher.ask(node, ShowOwnSettings(nonce.hex()))
+        if found.node != node:
+            raise PeerError("settings without their node")
+        return found
 
-    async def _own_settings(self, given: Arguments) -> Any:
-        text = arguments.text(given, "nonce", most=64)
-        try:
-            nonce = bytes.fromhex(text)
-        except ValueError as error:
-            raise Refused("the nonce is no hexadecimal text", 1000) from error
-        if len(nonce) < 16:
-            raise Refused("the nonce is too short", 1000)
-        values = encode_settings(await self._own(nonce))
-        if len(json.dumps(values)) > MAX_ANSWER_BYTES:
+    @handler
+    async def _own_settings(self, asked: ShowOwnSettings) -> NodeSettings:
+        found = await self._own(bytes.fromhex(asked.nonce))
+        if len(encode(found)) > MAX_ANSWER_BYTES:
             raise Refused(f"its settings are more than {MAX_ANSWER_BYTES} bytes", 1000)
-        return values
+        return found
 
     async def _own(self, nonce: bytes) -> NodeSettings:
         state = self._pushed.state()

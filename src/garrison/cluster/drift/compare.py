@@ -13,10 +13,15 @@ import hmac
 import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from typing import Annotated
 
+from msgspec import Meta
+
+from garrison.cluster.settings.versions import VersionNumber
 from garrison.config.pushed import AUTH_OPTIONS, SECTIONS
-from garrison.config.settings import Setting, is_shown
+from garrison.config.settings import MAX_SETTINGS, Setting, is_shown
+from garrison.ground.questions import text_limit
 
 SECRET = "(secret)"
 PUSHED = "pushed "
@@ -59,21 +64,40 @@ MAY_DIFFER: tuple[tuple[re.Pattern[str], str], ...] = tuple(
 OWN_FILES = "each host may have a certificate of its own"
 
 
+MAX_FILES = 8
+"""Configuration files of one node. Halved, a node with pushed versions cannot answer; doubled, a faulty node can send
+more."""
+
+MAX_LISTED_FILES = 5_000
+"""Shared files with a digest of their own. Halved, differences in large clusters are not located; doubled, the answer
+may be too long."""
+
+MAX_TEXT, MAX_UNAPPLIED = 1_000, 50
+"""Characters of a reason, and sections that are not in use. Halved, reports are cut off; doubled, a faulty node can send
+more."""
+
+_Text = Annotated[str, Meta(max_length=MAX_TEXT)]
+_Settings = Annotated[tuple[Setting, ...], Meta(max_length=MAX_SETTINGS)]
+_Digests = Annotated[Mapping[_Text, Annotated[str, text_limit(64)]], Meta(max_length=MAX_LISTED_FILES)]
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeSettings:
     """The settings of one node. `unapplied` are sections whose file has changed since the node read it."""
 
     node: str
-    files: tuple[tuple[str, tuple[Setting, ...]], ...]
+    files: Annotated[
+        tuple[tuple[Annotated[str, text_limit(200)], _Settings], ...], Meta(max_length=MAX_FILES)
+    ]
     """Each file with its settings, the overriding ones last; secrets are HMACs."""
-    unapplied: tuple[str, ...] = ()
-    shared: Mapping[str, str] = field(default_factory=dict)
+    unapplied: Annotated[tuple[_Text, ...], Meta(max_length=MAX_UNAPPLIED)] = ()
+    shared: _Digests = field(default_factory=dict)
     """Shared file -> digest; the digest of a secret is an HMAC."""
-    own: Mapping[str, str] = field(default_factory=dict)
+    own: _Digests = field(default_factory=dict)
     """File of this host alone -> HMAC."""
-    version: int = 0
+    version: VersionNumber = 0
     """The pushed version that the node uses."""
-    refused: str = ""
+    refused: _Text = ""
     """Why the node does not use the newest pushed version."""
 
 
@@ -101,12 +125,10 @@ class Drift:
     """Node -> why it does not use the newest pushed version."""
     silent: Mapping[str, str] = field(default_factory=dict)
     """Nodes that did not answer, with the reason."""
-
-    @property
-    def is_clean(self) -> bool:
-        """True when no difference needs an operator."""
-        must = any(not difference.may for difference in (*self.settings, *self.files))
-        return not (must or self.unapplied or self.pushed or self.silent)
+    nodes: tuple[str, ...] = ()
+    """All nodes that were asked."""
+    clean: bool = True
+    """True when no difference needs an operator."""
 
 
 def masked(settings: Sequence[Setting], nonce: bytes) -> tuple[Setting, ...]:
@@ -139,13 +161,15 @@ def drift_of(
     `newest` is the newest pushed version. `truth` has the cluster's digest of each shared file; None when it is
     unknown.
     """
-    return Drift(
+    found = Drift(
         settings=_settings(nodes),
         files=(*_shared(nodes, truth), *_own_files(nodes)),
         unapplied={node.node: node.unapplied for node in nodes if node.unapplied},
         pushed=_pushed(nodes, newest),
         silent=dict(silent or {}),
     )
+    must = any(not difference.may for difference in (*found.settings, *found.files))
+    return replace(found, clean=not (must or found.unapplied or found.pushed or found.silent))
 
 
 def _settings(nodes: Sequence[NodeSettings]) -> tuple[SettingDifference, ...]:

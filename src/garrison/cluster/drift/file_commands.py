@@ -8,24 +8,17 @@ from __future__ import annotations
 
 import asyncio
 import difflib
-import json
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
-from garrison.cluster.commands import CommandDependencies, as_call
-from garrison.cluster.control import arguments
-from garrison.cluster.control.arguments import Arguments
-from garrison.cluster.control.server import Command
+from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.drift.compare import SECRET_FILES
+from garrison.cluster.questions.configuration import CompareFile, FileDifference, OwnFile, ShowOwnFile
 from garrison.config.load import load_text
 from garrison.config.masked import masked_configuration
-from garrison.ground.errors import ConfigError, FabricError, Refused
+from garrison.fabric.dispatcher import handler
+from garrison.ground.errors import ConfigError, Refused
 from garrison.ground.log import printable
 from garrison.shared.manifest import kind_of
-
-ANSWER_WITHIN_S = 5.0
-"""Time for a node's file. Halved, a slow disk makes the comparison fail; doubled, a node that is down delays the answer
-for longer."""
 
 MAX_BYTES = 256 * 1024
 """Halved, ordinary rule files are refused; doubled, a comparison uses more memory and time."""
@@ -45,17 +38,9 @@ class FileCommands:
         own = (home.conf, home.internal_options, home.local_internal_options)
         self._own = {str(path.relative_to(home.root)): path for path in own}
 
-    def table(self) -> Mapping[str, Command]:
-        """Return the commands for tools on this host, by name."""
-        return {"drift_diff": self.diff}
-
-    def serve_nodes(self) -> None:
-        """Register the commands that other nodes may call."""
-        self._deps.link.serve("own_file", as_call(self._own_file))
-
-    async def diff(self, given: Arguments) -> Any:
-        """Return the changes that would make the file of `node` equal to the expected one."""
-        node, path = arguments.text(given, "node", most=128), arguments.text(given, "file", most=1000)
+    @handler
+    async def _diff(self, asked: CompareFile) -> FileDifference:
+        node, path = asked.node, asked.file
         if not self._deps.presence.is_live(node):
             raise Refused(f"Node {printable(node)!r} is not alive", 1730)
         against = CLUSTER if self._is_shared(path) else self._other(node)
@@ -63,7 +48,7 @@ class FileCommands:
         if texts == (None, None):
             raise Refused(f"{printable(path)} is there neither on {node} nor on {against}", 1006)
         lines = await asyncio.to_thread(_difference, texts, [node, against], path)
-        return {"file": path, "node": node, "against": against, "diff": lines}
+        return FileDifference(file=path, node=node, against=against, diff=lines)
 
     def _is_shared(self, path: str) -> bool:
         """Return False for a node's own configuration; `Refused` for a file that is not shown."""
@@ -85,15 +70,8 @@ class FileCommands:
         """Return the text of the file; None when the node does not have it."""
         if node == CLUSTER:
             return await self._truth(path)
-        if node == self._deps.link.node_name:
-            return (await self._own_file({"file": path}))["text"]
-        question = json.dumps({"file": path}).encode()
-        answer = await self._deps.link.call(node, "own_file", question, ANSWER_WITHIN_S)
-        try:
-            text = json.loads(answer)["text"]
-        except (ValueError, LookupError, TypeError, RecursionError) as error:
-            raise FabricError(f"node {printable(node)} sent an invalid answer") from error
-        return None if text is None else _checked(str(text).encode("utf-8", "backslashreplace"))
+        text = (await self._deps.dispatcher.ask(node, ShowOwnFile(path))).text
+        return None if text is None else _checked(text.encode("utf-8", "backslashreplace"))
 
     async def _truth(self, path: str) -> str | None:
         truth = self._deps.shared.truth()
@@ -101,14 +79,15 @@ class FileCommands:
             raise Refused("the expected files are unknown while the cluster engine is away", 3023)
         return _checked(await self._deps.shared.changes.content_of(truth[path])) if path in truth else None
 
-    async def _own_file(self, given: Arguments) -> dict[str, str | None]:
-        path = arguments.text(given, "file", most=1000)
+    @handler
+    async def _own_file(self, asked: ShowOwnFile) -> OwnFile:
+        path = asked.file
         if not self._is_shared(path):
-            return {"text": await asyncio.to_thread(self._configuration, path)}
+            return OwnFile(await asyncio.to_thread(self._configuration, path))
         if path not in await self._deps.shared.on_disk():
-            return {"text": None}
+            return OwnFile(None)
         file = self._deps.home.root / path
-        return {"text": _checked(await asyncio.to_thread(file.read_bytes))}
+        return OwnFile(_checked(await asyncio.to_thread(file.read_bytes)))
 
     def _configuration(self, name: str) -> str | None:
         path = self._own[name]

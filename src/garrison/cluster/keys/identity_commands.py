@@ -5,16 +5,24 @@ Source of the choice: docs/decisions/013-issued-identities.md.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from dataclasses import asdict
-from typing import Any
+from collections.abc import Callable, Sequence
 
-from garrison.cluster.commands import CommandDependencies, as_call, decode_object
-from garrison.cluster.control import arguments
-from garrison.cluster.control.arguments import Arguments
-from garrison.cluster.control.server import Command
+from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.keys.cluster_keys import ClusterKeys
+from garrison.cluster.questions.agents import agent_id
+from garrison.cluster.questions.members import (
+    AssignForWorker,
+    ConfirmForWorker,
+    EnrolledRecord,
+    EnrollForWorker,
+    IssuedIdentity,
+    IssueIdentity,
+    ListIdentities,
+    RevokedIdentities,
+    RevokeIdentities,
+)
 from garrison.config.sections.checks import is_host
+from garrison.fabric.dispatcher import handler
 from garrison.fabric.identity.bundle import encode_bundle
 from garrison.fabric.identity.certificates import issue_leaf
 from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
@@ -23,8 +31,8 @@ from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import PeerError, Refused
 from garrison.ground.log import ClusterAdapter
+from garrison.ground.questions import Acknowledged
 from garrison.registry.enrollment_store import EnrollOrder
-from garrison.registry.model import encode_agent
 from garrison.wire.address import parse_registered
 from garrison.wire.names import MAX_GROUPS, is_valid_name
 
@@ -56,31 +64,21 @@ class IdentityCommands:
         self._clock = clock
         self._entropy = entropy
 
-    def table(self) -> Mapping[str, Command]:
-        """Return the commands for tools on this host, by name."""
-        return {"issue": self.issue, "identities": self.identities, "revoke": self.revoke}
-
-    def serve_nodes(self) -> None:
-        """Register the commands that other nodes may call."""
-        link = self._deps.link
-        link.serve("confirm_for", as_call(self._confirm_for))
-        link.serve("default_group_for", as_call(self._default_group_for))
-        link.serve("enroll_for", self._enroll_for)
-
     # -- identities --------------------------------------------------------------------------------------------------
 
-    async def issue(self, given: Arguments) -> Any:
-        """Return the file of a new identity. With `replace`, revoke the former identities of the node."""
+    @handler
+    async def _issue(self, asked: IssueIdentity) -> IssuedIdentity:
         authorities = self._cluster_keys.credentials.authorities
         if authorities is None or not self._deps.config.cluster.present:
             raise Refused(
                 "This node does not hold the cluster's key: issue identities on a node whose <cluster> has <key>",
                 4000,
             )
-        node, role = arguments.text(given, "node", most=128), arguments.text(given, "role", most=16)
-        addresses = self._checked(node, role, given)
+        node, role = asked.node, asked.role
+        addresses = list(asked.addresses)
+        self._check(node, role, addresses)
         before = self._restricted_nodes.of_node(node)
-        if before and not arguments.flag(given, "replace"):
+        if before and not asked.replace:
             raise Refused(
                 f"{node} has an identity already: give --replace to revoke it and issue a new one", 1000
             )
@@ -101,28 +99,27 @@ class IdentityCommands:
         for old in before:
             await self._restricted_nodes.revoke(old.id)
         log.info("Issued the identity %s to %s (%s)", identity.id, node, role)
-        return {"id": identity.id, "bundle": encode_bundle(authorities, leaf).decode()}
+        return IssuedIdentity(id=identity.id, bundle=encode_bundle(authorities, leaf).decode())
 
-    def _checked(self, node: str, role: str, given: Arguments) -> list[str]:
+    def _check(self, node: str, role: str, addresses: Sequence[str]) -> None:
         if not is_issuable_name(node):
             raise Refused("The node's name has 1 to 64 letters, digits, '_' and '-'", 1000)
         if role not in ROLES:
             raise Refused("The role is worker or master", 1000)
-        addresses = arguments.names(given, "addresses")
         if role == "master" and not addresses:
             raise Refused(
                 "A master's identity names the addresses at which others reach it: --address ADDRESS", 1000
             )
         if len(addresses) > MAX_ADDRESSES or not all(is_host(address) for address in addresses):
             raise Refused("An address is not one that other nodes could reach", 1000)
-        return addresses
 
-    async def identities(self, given: Arguments) -> Any:
-        return [asdict(identity) for identity in self._restricted_nodes.all()]
+    @handler
+    async def _identities(self, asked: ListIdentities) -> Sequence[RestrictedNode]:
+        return self._restricted_nodes.all()
 
-    async def revoke(self, given: Arguments) -> Any:
-        """Revoke all identities of a node, and discard the agents' statuses that it reported."""
-        node = arguments.text(given, "node", most=128)
+    @handler
+    async def _revoke(self, asked: RevokeIdentities) -> RevokedIdentities:
+        node = asked.node
         if self._deps.link.node_name == node or self._cluster_keys.credentials.authorities is None:
             raise Refused("Revoke identities on a node that holds the cluster's key", 4000)
         found = self._restricted_nodes.of_node(node)
@@ -137,45 +134,43 @@ class IdentityCommands:
             log.info("Revoked the identity %s of %s", identity.id, node)
         if found:
             await self._deps.status_table.marks.void(node)
-        return {"revoked": [identity.id for identity in found]}
+        return RevokedIdentities(revoked=[identity.id for identity in found])
 
     # -- commands for nodes with an issued identity ---------
 
-    async def _enroll_for(self, data: bytes) -> bytes:
-        """Enroll by this node's own configuration, because that of the asking node is not trusted."""
-        order = self._order(decode_object(data))
-        return encode_agent(await self._deps.registry.enroll(order))
+    @handler
+    async def _enroll_for(self, asked: EnrollForWorker) -> EnrolledRecord:
+        agent = await self._deps.registry.enroll(self._order(asked))
+        return EnrolledRecord(agent.id, agent.name, agent.ip, agent.key, agent.groups, agent.added_at)
 
-    def _order(self, given: Arguments) -> EnrollOrder:
-        name, source = arguments.text(given, "name", most=128), arguments.text(given, "source", most=80)
-        groups = arguments.names(given, "groups")
+    def _order(self, asked: EnrollForWorker) -> EnrollOrder:
+        name, groups = asked.name, asked.groups
         if not is_valid_name(name):
             raise Refused(f"Invalid agent name: {name}", 9005)
         if len(groups) > MAX_GROUPS or not all(self._deps.shared.group_exists(group) for group in groups):
             raise Refused("Invalid group", 1710)
         try:
-            ip = parse_registered(arguments.text(given, "ip", most=80))
+            ip = parse_registered(asked.ip)
         except PeerError as error:
             raise Refused("Invalid IP", 9006) from error
-        key_hash = given.get("key_hash")
-        if key_hash is not None and (not isinstance(key_hash, str) or len(key_hash) > 128):
-            raise Refused("not the digest of a key", 1000)
         return EnrollOrder(
             name=name,
             ip=ip,
             groups=tuple(groups),
-            key_hash=key_hash,
-            source=source,
+            key_hash=asked.key_hash,
+            source=asked.source,
             force=self._deps.config.auth.force,
             reserved_name=self._deps.host_name,
         )
 
-    async def _confirm_for(self, given: Arguments) -> Any:
-        await self._deps.registry.confirm_delivery(arguments.agent_id(given))
-        return {}
+    @handler
+    async def _confirm_for(self, asked: ConfirmForWorker) -> Acknowledged:
+        await self._deps.registry.confirm_delivery(agent_id(asked.id))
+        return Acknowledged()
 
-    async def _default_group_for(self, given: Arguments) -> Any:
-        identity = arguments.agent_id(given)
-        merged_sum = arguments.text(given, "merged_sum", most=64, default="") or None
-        await self._deps.registry.assign_groups(identity, self._first_groups(merged_sum))
-        return {}
+    @handler
+    async def _default_group_for(self, asked: AssignForWorker) -> Acknowledged:
+        await self._deps.registry.assign_groups(
+            agent_id(asked.id), self._first_groups(asked.merged_sum or None)
+        )
+        return Acknowledged()

@@ -6,9 +6,10 @@ Another restricted node is not asked, because a stolen one could claim every age
 
 from __future__ import annotations
 
-import json
 from collections.abc import Awaitable, Callable
 
+from garrison.cluster.questions.agents import ReleaseAgent
+from garrison.fabric.dispatcher import ask_over
 from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
 from garrison.fabric.link import BucketEntry, ClusterLink
 from garrison.ground.clock import Clock
@@ -42,11 +43,7 @@ async def may_take(
         return True
     if not is_live(status.node) or restricted_nodes.is_restricted(status.node):
         return True
-    try:
-        question = json.dumps({"id": identity}).encode()
-        return is_free(await link.call(status.node, "release", question, CLAIM_WITHIN_S))
-    except (FabricError, Refused):
-        return True
+    return await _is_released(link, status.node, identity, CLAIM_WITHIN_S)
 
 
 class WorkerClaims:
@@ -91,17 +88,11 @@ class WorkerClaims:
             return True
         if holder == self._link.node_name:
             return await self._release(identity)
-        try:
-            question = json.dumps({"id": identity}).encode()
-            return is_free(await self._link.call(holder, "release", question, RELEASED_WITHIN_S))
-        except (FabricError, Refused):
-            return True  # a node that does not answer cannot serve the agent well
+        return await _is_released(self._link, holder, identity, RELEASED_WITHIN_S)
 
 
-def is_free(answer: bytes) -> bool:
-    """Return a node's answer to `release`. An invalid answer counts as True, so that it keeps out no agent."""
+async def _is_released(link: ClusterLink, holder: str, identity: str, within_s: float) -> bool:
     try:
-        values = json.loads(answer)
-    except (ValueError, RecursionError):
-        return True
-    return not isinstance(values, dict) or values.get("free") is not False
+        return (await ask_over(link, holder, ReleaseAgent(identity), within_s)).free
+    except (FabricError, Refused):
+        return True  # a node without a valid answer cannot serve the agent well

@@ -131,6 +131,9 @@ class MemberPlan:
     missing: Addresses
     names: Mapping[str, str]
     """Address -> name of each live node."""
+    survives: int
+    survived: int
+    """The number of members that may fail after the change, and before it."""
 
 
 def plan_change(
@@ -166,6 +169,8 @@ def plan_change(
         leaving=leaving,
         missing=tuple(address for address in after if address not in live),
         names=names,
+        survives=tolerated_losses(len(after)),
+        survived=tolerated_losses(len(present)),
     )
 
 

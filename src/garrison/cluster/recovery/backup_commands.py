@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Mapping
-from typing import Any
 
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.control import arguments
-from garrison.cluster.control.arguments import Arguments
-from garrison.cluster.control.server import Command
+from garrison.cluster.questions.recovery import ExportRegistry, ImportAgents, ImportOutcome, RegistryExport
+from garrison.fabric.dispatcher import handler
 from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, Fault, Refused, StoreError
+from garrison.ground.errors import FabricError, Refused, StoreError
 from garrison.ground.tasks import Stop, pause
 from garrison.registry.importing import ImportPlan
 from garrison.registry.keys_view import client_keys_text
@@ -46,32 +43,20 @@ class BackupCommands:
         """Return the faults for `garrison cluster status`."""
         return [text for text in (self.fault, self.left) if text]
 
-    def table(self) -> Mapping[str, Command]:
-        """Return the commands for tools on this host, by name."""
-        return {"export_registry": self.export_registry, "take_over": self.take_over}
-
-    def serve_nodes(self) -> None:
-        """Register nothing: other nodes call none of these commands."""
-
-    async def export_registry(self, given: Arguments) -> Any:
-        """Return `client.keys` and the groups of every agent, as of one moment."""
+    @handler
+    async def _export_registry(self, asked: ExportRegistry) -> RegistryExport:
         agents = self._deps.registry.records()
         cluster = self._deps.config.cluster
-        return {
-            "cluster": cluster.name,
-            "node": self._deps.link.node_name,
-            "client_keys": client_keys_text(agents),
-            "groups": {
-                agent.id: list(agent.groups) for agent in agents if agent.groups and not agent.removed
-            },
-        }
+        return RegistryExport(
+            cluster=cluster.name,
+            node=self._deps.link.node_name,
+            client_keys=client_keys_text(agents),
+            groups={agent.id: list(agent.groups) for agent in agents if agent.groups and not agent.removed},
+        )
 
-    async def take_over(self, given: Arguments) -> Any:
-        """Import the agents in `queue/takeover`. With `is_tried`, only return the plan.
-
-        The folder is removed afterwards, so that a second run compares again.
-        """
-        is_tried = arguments.flag(given, "is_tried")
+    @handler
+    async def _take_over(self, asked: ImportAgents) -> ImportOutcome:
+        is_tried = asked.is_tried
         async with self._lock:
             takeover = await asyncio.to_thread(load_takeover, self._deps.home)
             if takeover is None:
@@ -80,13 +65,13 @@ class BackupCommands:
                 plan = await self._import(takeover, is_tried=is_tried)
             finally:
                 await asyncio.to_thread(drop_takeover, self._deps.home)
-        return {
-            "added": len(plan.live),
-            "present": plan.present,
-            "regrouped": len(plan.regroup),
-            "faults": [_row(fault) for fault in plan.faults[:MAX_FAULTS]],
-            "fault_count": len(plan.faults),
-        }
+        return ImportOutcome(
+            added=len(plan.live),
+            present=plan.present,
+            regrouped=len(plan.regroup),
+            faults=plan.faults[:MAX_FAULTS],
+            fault_count=len(plan.faults),
+        )
 
     async def take_waiting(self, stop: Stop) -> None:
         """Import agents that were there before the start. Return when they are in the registry, or at `stop`.
@@ -144,7 +129,3 @@ def _report(plan: ImportPlan) -> None:
         log.warning("%s", fault)
     if len(plan.faults) > MAX_FAULTS:
         log.warning("%d further lines of the key file were not taken.", len(plan.faults) - MAX_FAULTS)
-
-
-def _row(fault: Fault) -> dict[str, Any]:
-    return {"line": fault.line, "found": fault.found, "expected": fault.expected}

@@ -6,17 +6,20 @@ tables, the one with the most agents counts.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from dataclasses import asdict, dataclass, fields
-from typing import Any
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Annotated
 
-from garrison.cluster.settings.versions import ConfigVersion
-from garrison.config.pushed import MAX_BYTES
-from garrison.ground.errors import PeerError
+from msgspec import Meta
+
+from garrison.cluster.settings.versions import ConfigVersion, PushedText
+from garrison.ground.questions import Count
 
 MAX_TEXT = 400
 """Characters of a text in a snapshot. Halved, long alarms make a snapshot invalid; doubled, a faulty node can send
 more."""
+
+_Text = Annotated[str, Meta(max_length=MAX_TEXT)]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -27,17 +30,17 @@ class Snapshot:
     table of agents.
     """
 
-    node: str
-    agents: int = 0
-    files: int = 0
-    agents_table: str = ""
-    files_table: str = ""
-    position: int = 0
-    pushed: int = 0
+    node: _Text
+    agents: Count = 0
+    files: Count = 0
+    agents_table: _Text = ""
+    files_table: _Text = ""
+    position: Count = 0
+    pushed: Count = 0
     """The version of the pushed configuration, when the engine lost it."""
-    agents_alarm: str = ""
-    files_alarm: str = ""
-    users_alarm: str = ""
+    agents_alarm: _Text = ""
+    files_alarm: _Text = ""
+    users_alarm: _Text = ""
     """Why the engine does not update the API's users."""
 
 
@@ -45,32 +48,10 @@ class Snapshot:
 class PushedCopy:
     """The pushed configuration on one node's disk. `text` is for all nodes, and `own` for this node alone."""
 
-    node: str
-    number: int
-    text: str
-    own: str
-
-
-def encode_snapshot(snapshot: Snapshot) -> dict[str, Any]:
-    """Return the snapshot as plain values."""
-    return asdict(snapshot)
-
-
-def decode_snapshot(values: object) -> Snapshot:
-    """Return the snapshot; `PeerError` for a member of another type. Unknown members are ignored."""
-    if not isinstance(values, Mapping):
-        raise PeerError("a snapshot is not an object")
-    known: dict[str, Any] = {}
-    for field in fields(Snapshot):
-        value = values.get(field.name, field.default)
-        if field.type == "int":
-            is_good = type(value) is int and 0 <= value < 1 << 63
-        else:
-            is_good = isinstance(value, str) and len(value) <= MAX_TEXT
-        if not is_good:
-            raise PeerError(f"a snapshot's {field.name} is out of range")
-        known[field.name] = value
-    return Snapshot(**known)
+    node: _Text
+    number: Annotated[int, Meta(gt=0, lt=10**6)]
+    text: PushedText
+    own: PushedText
 
 
 def is_alarmed(snapshot: Snapshot) -> bool:
@@ -103,15 +84,6 @@ def source_of_users(snapshots: Iterable[Snapshot], agents_from: Snapshot | None)
     """Return a node with the lost users of the API, the same node if possible; None when no users were lost."""
     kept = [each for each in snapshots if each.users_alarm]
     return agents_from if agents_from in kept else max(kept, key=lambda each: each.node, default=None)
-
-
-def decode_copy(values: object) -> PushedCopy:
-    """Return the copy; `PeerError` for any other shape."""
-    match values:
-        case {"node": str(node), "number": int(number), "text": str(text), "own": str(own)}:
-            if 0 < number < 10**6 and max(len(text), len(own)) <= MAX_BYTES:
-                return PushedCopy(node=node, number=number, text=text, own=own)
-    raise PeerError("a copy of the pushed configuration is out of range")
 
 
 def restored_version(copies: Iterable[PushedCopy], who: str, at: float) -> ConfigVersion:

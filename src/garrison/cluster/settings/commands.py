@@ -8,31 +8,38 @@
 from __future__ import annotations
 
 import asyncio
-import json
-from collections.abc import Mapping
-from dataclasses import asdict, replace
-from typing import Any
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from msgspec.structs import asdict
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.load import load_ruleset
-from garrison.cluster.commands import CommandDependencies, as_call
-from garrison.cluster.control import arguments
-from garrison.cluster.control.arguments import Arguments
-from garrison.cluster.control.master_only import MasterOnly
-from garrison.cluster.control.server import CALLER, Command
+from garrison.cluster.commands import CommandDependencies
+from garrison.cluster.questions.configuration import (
+    CheckConfig,
+    CompareVersions,
+    ListConfigVersions,
+    ListedVersion,
+    PushConfig,
+    PushOutcome,
+    RollBackConfig,
+    ShowConfig,
+    ShowUsedVersion,
+    StoreConfig,
+    VersionDifference,
+)
 from garrison.cluster.settings.serve import PushedConfig
 from garrison.cluster.settings.versions import (
     BUCKET,
-    MAX_MESSAGE,
     MAX_NODES,
     MAX_TOGETHER,
     NOTHING,
     Checked,
     ConfigVersion,
+    UsedVersion,
     before,
     changed,
-    decode_checked,
-    decode_taken,
     decode_version,
     difference,
     encode_version,
@@ -42,7 +49,7 @@ from garrison.cluster.settings.versions import (
 )
 from garrison.config.load import Loaded, load_candidate
 from garrison.config.model import ManagerConfig
-from garrison.config.pushed import MAX_BYTES
+from garrison.fabric.dispatcher import handler
 from garrison.ground.clock import Clock
 from garrison.ground.errors import (
     ConfigError,
@@ -55,22 +62,12 @@ from garrison.ground.errors import (
     RuleError,
 )
 from garrison.ground.log import ClusterAdapter, printable
-
-CHECKED_WITHIN_S = 15.0
-"""Time for a node to check a text. Halved, a large ruleset on a slow host refuses the push; doubled, a node that is
-down delays it for longer."""
-
-ANSWER_WITHIN_S = 5.0
-"""Time for a node to report its version. Halved, a busy node is asked more often; doubled, a node that is down delays
-the push for longer."""
+from garrison.ground.questions import SignedQuestion
 
 TAKEN_WITHIN_S = 20.0
 """Time for all nodes to use a version. Halved, a slow node makes the push fail; doubled, a faulty version stays in use
 for longer."""
 
-ALL_WITHIN_S = 80.0
-"""Time for the master's answer. Halved, the answer of a slow push is lost; doubled, a tool waits for longer when the
-master is down."""
 
 CHECK_EVERY_S = 0.2
 """Halved, waiting causes twice as many calls; doubled, a push ends slightly later."""
@@ -86,66 +83,48 @@ class ConfigCommands:
         self._deps = deps
         self._pushed = pushed
         self._clock = clock
-        self._master = MasterOnly(deps.link, deps.lease, clock)
         self._lock = asyncio.Lock()
-
-    def table(self) -> Mapping[str, Command]:
-        """Return the commands for tools on this host, by name."""
-        return {
-            "config_push": self.push,
-            "config_history": self.history,
-            "config_show": self.show,
-            "config_diff": self.diff,
-            "config_rollback": self.rollback,
-        }
-
-    def serve_nodes(self) -> None:
-        """Register the commands that other nodes may call."""
-        link = self._deps.link
-        link.serve("config_push", as_call(self._push_here))
-        link.serve("config_check", as_call(self._check))
-        link.serve("config_taken", as_call(self._used_version))
 
     # -- tools -------------------------------------------------------------------------------------------------------
 
-    async def push(self, given: Arguments) -> Any:
-        """Return the new version when every live node uses it; `Refused` with all faults otherwise."""
-        who = f"{arguments.text(given, CALLER, most=128, default='?')}@{self._deps.link.node_name}"
-        request = {name: value for name, value in given.items() if name != CALLER}
-        return await self._master.do("config_push", {**request, "who": who}, self._push_here, ALL_WITHIN_S)
+    @handler
+    async def _push(self, asked: PushConfig) -> PushOutcome:
+        return await self._deps.dispatcher.ask_master(StoreConfig(**asdict(asked), who=self._who(asked)))
 
-    async def rollback(self, given: Arguments) -> Any:
-        """Store an earlier version under a new number; by default the one before the last push.
-
-        A repeated call changes nothing.
-        """
+    @handler
+    async def _rollback(self, asked: RollBackConfig) -> PushOutcome:
         versions = await self._versions()
-        if "version" not in given and not versions:
+        if asked.version is None and not versions:
             raise Refused("Nothing has been pushed yet", 1000)
-        number = _wanted(versions, given, "version", before(versions)).number
-        request = {name: given[name] for name in ("message", CALLER) if name in given}
-        return await self.push({**request, "back_to": number})
+        number = _wanted(versions, asked.version, before(versions)).number
+        question = StoreConfig(message=asked.message, who=self._who(asked), back_to=number)
+        return await self._deps.dispatcher.ask_master(question)
 
-    async def history(self, given: Arguments) -> Any:
-        """Return all stored versions without their texts, the newest first."""
-        rows = [asdict(version) for version in await self._versions()]
-        return [{**row, "text": None, "nodes": sorted(row["nodes"])} for row in rows]
+    def _who(self, asked: SignedQuestion[PushOutcome]) -> str:
+        return f"{asked.asked_by}@{self._deps.link.node_name}"
 
-    async def show(self, given: Arguments) -> Any:
-        """Return one version; by default the newest."""
-        versions = await self._versions()
-        if not versions:
-            raise Refused("Nothing has been pushed yet", 1000)
-        return asdict(_wanted(versions, given, "version", versions[0].number))
+    @handler
+    async def _history(self, asked: ListConfigVersions) -> Sequence[ListedVersion]:
+        return [
+            ListedVersion(each.number, each.who, each.at, each.message, sorted(each.nodes), each.back_to)
+            for each in await self._versions()
+        ]
 
-    async def diff(self, given: Arguments) -> Any:
-        """Return the difference of two versions; by default of the newest and the one before."""
+    @handler
+    async def _show(self, asked: ShowConfig) -> ConfigVersion:
         versions = await self._versions()
         if not versions:
             raise Refused("Nothing has been pushed yet", 1000)
-        new = _wanted(versions, given, "new", versions[0].number)
+        return _wanted(versions, asked.version, versions[0].number)
+
+    @handler
+    async def _diff(self, asked: CompareVersions) -> VersionDifference:
+        versions = await self._versions()
+        if not versions:
+            raise Refused("Nothing has been pushed yet", 1000)
+        new = _wanted(versions, asked.new, versions[0].number)
         earlier = next((version.number for version in versions if version.number < new.number), 0)
-        return {"text": difference(_wanted(versions, given, "old", earlier), new)}
+        return VersionDifference(text=difference(_wanted(versions, asked.old, earlier), new))
 
     async def _versions(self) -> list[ConfigVersion]:
         found = []
@@ -158,51 +137,44 @@ class ConfigCommands:
 
     # -- the master --------------------------------------------------------------------------------------------------
 
-    async def _push_here(self, given: Arguments) -> dict[str, Any]:
+    @handler
+    async def _store(self, asked: StoreConfig) -> PushOutcome:
         async with self._lock:
-            self._master.require_master()
+            self._deps.dispatcher.require_master()
             versions = await self._versions()
             newest = versions[0] if versions else NOTHING
-            wanted = self._candidate(given, versions)
+            wanted = self._candidate(asked, versions)
             if has_same_texts(wanted, newest):
                 await self._confirm(newest)
-                return {"version": newest.number, "changed": False, "needs_restart": {}}
+                return PushOutcome(newest.number, changed=False, needs_restart={})
             needs = await self._check_everywhere(wanted)
-            if arguments.flag(given, "dry_run"):
-                return {"version": None, "changed": True, "needs_restart": needs}
+            if asked.dry_run:
+                return PushOutcome(None, changed=True, needs_restart=needs)
             version = await self._write(versions, wanted)
             if late := await self._wait_until_used(version):
                 await self._restore_previous(newest, version, late)
             log.info("Configuration version %d pushed by %s", version.number, printable(version.who, 100))
-            return {"version": version.number, "changed": True, "needs_restart": needs}
+            return PushOutcome(version.number, changed=True, needs_restart=needs)
 
-    def _candidate(self, given: Arguments, versions: list[ConfigVersion]) -> ConfigVersion:
+    def _candidate(self, asked: StoreConfig, versions: list[ConfigVersion]) -> ConfigVersion:
         """Return the requested version, still without a number."""
-        message = arguments.text(given, "message", most=MAX_MESSAGE, default="")
-        who = arguments.text(given, "who", most=300, default="?")
-        back_to = given.get("back_to")
-        if back_to is not None:
-            wanted = _wanted(versions, given, "back_to", 0)
+        message, who = asked.message, asked.who
+        if asked.back_to is not None:
+            wanted = _wanted(versions, asked.back_to, 0)
             message = message or (
                 f"back to version {wanted.number}" if wanted.number else "nothing is pushed"
             )
             return replace(wanted, number=0, who=who, message=message, back_to=wanted.number)
-        text = arguments.text(given, "text", most=MAX_BYTES)
-        nodes = self._nodes(given)
-        is_removed = arguments.flag(given, "remove")
+        text, nodes, is_removed = asked.text, asked.nodes, asked.remove
+        away = [name for name in nodes if not self._deps.presence.is_live(name)]
+        if away and not is_removed:
+            raise Refused(f"Nothing was changed: no node {', '.join(away)[:300]} is there", 1730)
         if not text.strip() and not is_removed:
             raise Refused("Nothing was changed: the text has no sections", 1000)
         wanted = changed(versions[0] if versions else NOTHING, "" if is_removed else text, nodes)
         if len(encode_version(wanted)) > MAX_TOGETHER or len(wanted.nodes) > MAX_NODES:
             raise Refused("Nothing was changed: all pushed texts together would be too long", 1000)
         return replace(wanted, who=who, message=message)
-
-    def _nodes(self, given: Arguments) -> list[str]:
-        names = arguments.names(given, "nodes")
-        away = [name for name in names if not self._deps.presence.is_live(name)]
-        if away and not arguments.flag(given, "remove"):
-            raise Refused(f"Nothing was changed: no node {', '.join(away)[:300]} is there", 1730)
-        return names
 
     async def _check_everywhere(self, wanted: ConfigVersion) -> dict[str, list[str]]:
         """Return node -> sections that need a restart; `Refused` with the faults of all nodes."""
@@ -222,12 +194,9 @@ class ConfigCommands:
         }
 
     async def _check_on(self, node: str, wanted: ConfigVersion) -> Checked:
-        question = {"text": wanted.text, "own": wanted.nodes.get(node, "")}
         try:
-            return decode_checked(
-                await self._ask(node, "config_check", self._check, question, CHECKED_WITHIN_S)
-            )
-        except (FabricError, Refused, PeerError) as error:
+            return await self._deps.dispatcher.ask(node, CheckConfig(wanted.text, wanted.nodes.get(node, "")))
+        except (FabricError, Refused) as error:
             return Checked(faults=(f"it did not check the configuration: {error}",))
 
     async def _write(self, versions: list[ConfigVersion], wanted: ConfigVersion) -> ConfigVersion:
@@ -236,7 +205,7 @@ class ConfigCommands:
         number = versions[0].number + 1 if versions else 1
         version = replace(wanted, number=number, at=self._clock.now().timestamp())
         key, value = f"{number:06d}", encode_version(version)
-        self._master.require_master()
+        self._deps.dispatcher.require_master()
         try:
             await bucket.create(key, value)
         except KeyTaken as error:
@@ -284,10 +253,8 @@ class ConfigCommands:
     async def _reason_unused(self, node: str, version: ConfigVersion) -> str:
         """Return why the node does not use the version; empty when it does."""
         try:
-            taken = decode_taken(
-                await self._ask(node, "config_taken", self._used_version, {}, ANSWER_WITHIN_S)
-            )
-        except (FabricError, Refused, PeerError) as error:
+            taken = await self._deps.dispatcher.ask(node, ShowUsedVersion())
+        except (FabricError, Refused) as error:
             return f"no answer: {error}"
         if taken.refused and f"version {version.number} " in taken.refused:
             return printable(taken.refused, 300)
@@ -314,36 +281,26 @@ class ConfigCommands:
             1000,
         )
 
-    async def _ask(
-        self, node: str, command: str, here: Command, question: Mapping[str, Any], within_s: float
-    ) -> bytes:
-        text = json.dumps(question).encode()
-        if node == self._deps.link.node_name:
-            return await as_call(here)(text)
-        return await self._deps.link.call(node, command, text, within_s)
-
     # -- every node --------------------------------------------------------------------------------------------------
 
-    async def _check(self, given: Arguments) -> dict[str, Any]:
-        """Return every fault that the texts would have here, and the sections that need a restart."""
+    @handler
+    async def _check(self, asked: CheckConfig) -> Checked:
         node = self._deps.link.node_name
-        own = arguments.text(given, "own", most=MAX_BYTES, default="")
-        text = arguments.text(given, "text", most=MAX_BYTES)
-        candidate = replace(NOTHING, text=text, nodes={node: own})
+        candidate = replace(NOTHING, text=asked.text, nodes={node: asked.own})
         try:
             loaded = await asyncio.to_thread(load_candidate, self._deps.home, layers_for(candidate, node))
             faults = loaded.refused or await asyncio.to_thread(self._ruleset_faults, loaded)
         except ConfigError as error:
             faults = tuple(str(fault) for fault in error.faults if not fault.is_warning)
         if faults:
-            return {"faults": [fault[:1000] for fault in faults[:50]], "needs_restart": []}
+            return Checked(faults=tuple(fault[:1000] for fault in faults[:50]))
         names = ("global_", "rule_test", "auth")
         needs = [
             name.rstrip("_")
             for name in names
             if getattr(loaded.config, name) != getattr(self._deps.config, name)
         ]
-        return {"faults": [], "needs_restart": needs}
+        return Checked(faults=(), needs_restart=tuple(needs))
 
     def _ruleset_faults(self, loaded: Loaded[ManagerConfig]) -> tuple[str, ...]:
         """Return the faults that the texts would add to the ruleset."""
@@ -363,16 +320,16 @@ class ConfigCommands:
             return tuple(str(fault) for fault in error.faults if not fault.is_warning)
         return ()
 
-    async def _used_version(self, given: Arguments) -> dict[str, Any]:
-        """Return the version that this node uses."""
-        return asdict(self._pushed.state())
+    @handler
+    async def _used_version(self, asked: ShowUsedVersion) -> UsedVersion:
+        return self._pushed.state()
 
 
-def _wanted(versions: list[ConfigVersion], given: Arguments, name: str, default: int) -> ConfigVersion:
-    """Return the version with the number under `name`; 0 is the state before the first version."""
-    number = given.get(name, default)
+def _wanted(versions: list[ConfigVersion], number: int | None, default: int) -> ConfigVersion:
+    """Return the version with this number; 0 is the state before the first version."""
     known = {version.number: version for version in (*versions, NOTHING)}
-    if type(number) is not int or number not in known:
+    number = default if number is None else number
+    if number not in known:
         raise Refused(f"There is no version {printable(str(number), 20)}", 1000)
     return known[number]
 

@@ -14,9 +14,13 @@ import json
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
+from typing import Annotated
+
+from msgspec import Meta
 
 from garrison.config.pushed import MAX_BYTES, PushedLayer, origin_of
 from garrison.ground.errors import PeerError
+from garrison.ground.questions import text_limit
 
 BUCKET = "pushed"
 MAX_KEPT = 200
@@ -36,6 +40,11 @@ the engine."""
 MAX_TOGETHER = 4 * MAX_BYTES
 """Size of all texts of one version. Halved, clusters with many texts for single nodes cannot push; doubled, a version
 may be too large for the engine."""
+
+
+PushedText = Annotated[str, text_limit(MAX_BYTES)]
+VersionNumber = Annotated[int, Meta(ge=0, lt=10**9)]
+_Reason = Annotated[str, Meta(max_length=1000)]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,16 +72,16 @@ NOTHING = ConfigVersion(number=0, text="", who="", at=0.0)
 class Checked:
     """A node's check of a text: the faults, and the sections that need a restart."""
 
-    faults: tuple[str, ...] = ()
-    needs_restart: tuple[str, ...] = ()
+    faults: Annotated[tuple[_Reason, ...], Meta(max_length=50)]
+    needs_restart: Annotated[tuple[Annotated[str, text_limit(60)], ...], Meta(max_length=20)] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UsedVersion:
     """The version that a node uses, and why it does not use the newest; `refused` is empty when it does."""
 
-    number: int
-    refused: str = ""
+    number: VersionNumber
+    refused: _Reason = ""
 
 
 def has_same_texts(one: ConfigVersion, other: ConfigVersion) -> bool:
@@ -150,24 +159,6 @@ def decode_version(key: str, text: bytes) -> ConfigVersion:
     )
 
 
-def decode_checked(text: bytes) -> Checked:
-    """Return a node's answer about a text; `PeerError` for anything else."""
-    values = _object(text, "an answer")
-    return Checked(
-        faults=_texts(values.get("faults"), 50, 1000),
-        needs_restart=_texts(values.get("needs_restart"), 20, 60),
-    )
-
-
-def decode_taken(text: bytes) -> UsedVersion:
-    """Return a node's answer about its version; `PeerError` for anything else."""
-    values = _object(text, "an answer")
-    number = values.get("number")
-    if type(number) is not int or not 0 <= number < 10**9:
-        raise PeerError("an answer without a version")
-    return UsedVersion(number=number, refused=_text(values.get("refused", ""), 1000))
-
-
 def _object(text: bytes, what: str) -> dict[str, object]:
     try:
         values = json.loads(text)
@@ -182,12 +173,6 @@ def _text(value: object, most: int) -> str:
     if not isinstance(value, str) or len(value.encode("utf-8", "surrogatepass")) > most:
         raise PeerError("a text of another type, or too long")
     return value
-
-
-def _texts(values: object, most: int, length: int) -> tuple[str, ...]:
-    if not isinstance(values, list) or len(values) > most:
-        raise PeerError("a list of another type, or too long")
-    return tuple(_text(value, length) for value in values)
 
 
 def difference(old: ConfigVersion, new: ConfigVersion) -> str:

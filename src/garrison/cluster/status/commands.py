@@ -3,34 +3,35 @@
 from __future__ import annotations
 
 import asyncio
-import json
-import math
 import os
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import asdict
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
-from typing import Any
 
 from garrison.cluster import roles as membership
-from garrison.cluster.commands import CommandDependencies, as_call
-from garrison.cluster.control.arguments import Arguments
-from garrison.cluster.control.server import Command
+from garrison.cluster.commands import CommandDependencies
+from garrison.cluster.questions.status import (
+    REPORT_WITHIN_S,
+    AgentsByNode,
+    ClockReading,
+    ClusterStatus,
+    ReadClock,
+    ShowClusterStatus,
+    ShownProblem,
+    ShowOwnReport,
+)
 from garrison.cluster.status import health
 from garrison.cluster.status.health import ClusterView, MemberView, NodeView
 from garrison.cluster.status.known_nodes import KnownNode
 from garrison.cluster.status.lost_agents import losses_of
-from garrison.cluster.status.report import NodeReport, decode_report_text, encode_report
+from garrison.cluster.status.report import NodeReport, shortened
 from garrison.fabric.client import EngineLink
+from garrison.fabric.dispatcher import handler
 from garrison.fabric.presence_store import NodeInfo
 from garrison.fabric.terms import read_terms
 from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, PeerError, Refused
+from garrison.ground.errors import FabricError, Refused
 from garrison.registry.statuses.model import AgentStatus
-
-ANSWER_WITHIN_S = 2.0
-"""Time for a node's report. Halved, busy nodes are shown as silent; doubled, a node that is down delays the status for
-longer."""
 
 PROBES = 3
 """Questions about a node's clock. Halved, one slow answer distorts the difference; doubled, the status takes longer."""
@@ -44,23 +45,16 @@ class StatusCommands:
         self._clock = clock
         self._own_report = own_report
 
-    def table(self) -> Mapping[str, Command]:
-        """Return the commands for tools on this host, by name."""
-        return {"cluster_status": self.cluster_status}
+    @handler
+    async def _report(self, asked: ShowOwnReport) -> NodeReport:
+        return self._own_report()
 
-    def serve_nodes(self) -> None:
-        """Register the commands that other nodes may call."""
-        self._deps.link.serve("own_report", as_call(self._report))
-        self._deps.link.serve("clock", as_call(self._time))
+    @handler
+    async def _time(self, asked: ReadClock) -> ClockReading:
+        return ClockReading(self._clock.now().timestamp())
 
-    async def _report(self, given: Arguments) -> Any:
-        return encode_report(self._own_report())
-
-    async def _time(self, given: Arguments) -> Any:
-        return {"at": self._clock.now().timestamp()}
-
-    async def cluster_status(self, given: Arguments) -> Any:
-        """Return the view and its problems within a few seconds, even when nodes do not answer."""
+    @handler
+    async def _cluster_status(self, asked: ShowClusterStatus) -> ClusterStatus:
         deps = self._deps
         node_infos = membership.in_listing_order(deps.presence.nodes(), deps.lease.holder())
         nodes, members, term = await asyncio.gather(
@@ -92,7 +86,7 @@ class StatusCommands:
 
     async def _term(self) -> tuple[int, float, str] | None:
         try:
-            async with asyncio.timeout(ANSWER_WITHIN_S):
+            async with asyncio.timeout(REPORT_WITHIN_S):
                 terms = await read_terms(self._deps.link)
         except (FabricError, TimeoutError):
             return None
@@ -111,30 +105,22 @@ class StatusCommands:
         )
 
     async def _ask(self, node: str) -> tuple[NodeReport | None, float | None]:
-        link = self._deps.link
         try:
-            text = await link.call(node, "own_report", b"{}", ANSWER_WITHIN_S)
-            report = decode_report_text(text)
-            if report.name != node:
-                raise PeerError("the report has the name of another node")
-            return report, await self._offset(node)
-        except (FabricError, PeerError, Refused, ValueError, RecursionError):
+            report = await self._deps.dispatcher.ask(node, ShowOwnReport())
+            return (shortened(report), await self._offset(node)) if report.name == node else (None, None)
+        except (FabricError, Refused):
             return None, None
 
-    async def _offset(self, node: str) -> float | None:
+    async def _offset(self, node: str) -> float:
         """Return the node's clock minus ours. The fastest of several questions counts, with half of its time for each
         direction."""
-        best: tuple[float, float] | None = None
+        probes = []
         for _ in range(PROBES):
             before, began = self._clock.now().timestamp(), self._clock.monotonic()
-            answer = json.loads(await self._deps.link.call(node, "clock", b"{}", ANSWER_WITHIN_S))
+            reading = await self._deps.dispatcher.ask(node, ReadClock())
             took = self._clock.monotonic() - began
-            at = answer.get("at") if isinstance(answer, dict) else None
-            if not isinstance(at, int | float) or not math.isfinite(at):
-                return None
-            if best is None or took < best[0]:
-                best = (took, at - (before + took / 2))
-        return best[1] if best is not None else None
+            probes.append((took, reading.at - (before + took / 2)))
+        return min(probes)[1]
 
     async def _members(self, node_infos: Sequence[NodeInfo]) -> tuple[MemberView, ...]:
         """Return the configured members, with the state that the engine reports."""
@@ -142,7 +128,7 @@ class StatusCommands:
         by_address = {node_info.address: node_info.name for node_info in node_infos if node_info.is_member}
         down = {node.address: node.name for node in self._deps.known_nodes.absent()}
         try:
-            async with asyncio.timeout(ANSWER_WITHIN_S):
+            async with asyncio.timeout(REPORT_WITHIN_S):
                 lags = await self._deps.link.replicas_of("agents")
         except (FabricError, TimeoutError):
             lags = {}
@@ -160,9 +146,7 @@ class StatusCommands:
         return tuple(found)
 
 
-def status_answer(
-    view: ClusterView, statuses: Iterable[AgentStatus], known: int, at: float
-) -> dict[str, Any]:
+def status_answer(view: ClusterView, statuses: Iterable[AgentStatus], known: int, at: float) -> ClusterStatus:
     """Return the view with its problems, and the agents of each node by state. `lost` counts agents without a
     connection."""
     found = health.problems(view)
@@ -175,13 +159,13 @@ def status_answer(
         of_node[state] = of_node.get(state, 0) + count
         if is_lost:
             of_node["lost"] = of_node.get("lost", 0) + count
-    return {
-        "at": at,
-        "view": asdict(view),
-        "agents": {"known": known, "by_node": states},
-        "problems": [{**asdict(each), "severity": each.severity.name.lower()} for each in found],
-        "exit_status": health.exit_status(found),
-    }
+    return ClusterStatus(
+        at=at,
+        view=view,
+        agents=AgentsByNode(known, states),
+        problems=[ShownProblem(each.severity.name.lower(), each.node, each.what, each.do) for each in found],
+        exit_status=health.exit_status(found),
+    )
 
 
 def _down(node: KnownNode) -> NodeView:

@@ -11,10 +11,13 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, get_args
+from typing import get_args
+
+from msgspec import Struct
 
 from garrison.alerts.tally import AlertCounts, median_s
 from garrison.ground.errors import PeerError
+from garrison.ground.questions import Document, convert
 from garrison.registry.statuses.model import State
 
 STEP_S = 60
@@ -27,7 +30,8 @@ BANDS = {"low": range(7), "medium": range(7, 12), "high": range(12, 17)}
 SERIES = ("events", "alerts", *BANDS, "agents", "latency_ms")
 STATES: tuple[str, ...] = get_args(State)
 
-Values = list[float | None]
+Values = list[int | float | None]
+MinuteSeries = dict[str, Values]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,9 +69,9 @@ class History:
             self._minutes.pop()
         self._current, self._last = minute, reading
 
-    def series(self, first: int, count: int) -> dict[str, Values]:
+    def series(self, first: int, count: int) -> MinuteSeries:
         """Return `count` values from the minute `first` on, by the names of SERIES and STATES."""
-        found: dict[str, Values] = {name: [None] * count for name in (*SERIES, *STATES)}
+        found: MinuteSeries = {name: [None] * count for name in (*SERIES, *STATES)}
         for minute, values in self._minutes:
             if first <= minute < first + count:
                 for name, value in values.items():
@@ -91,44 +95,47 @@ def _values(before: HistoryReading, after: HistoryReading) -> dict[str, float | 
     }
 
 
-def decode_series(values: object, count: int) -> dict[str, Values]:
-    """Return another node's answer; `PeerError` for anything else."""
-    if not isinstance(values, dict):
-        raise PeerError("a history is not an object")
-    return {name: _numbers(values.get(name), count) for name in (*SERIES, *STATES)}
-
-
-def _numbers(values: object, count: int) -> Values:
-    if not isinstance(values, list) or len(values) != count:
+def decode_series(values: Document, count: int) -> MinuteSeries:
+    """Return the known series of another node's answer; `PeerError` unless each has `count` numbers."""
+    found = convert({name: values.get(name) for name in (*SERIES, *STATES)}, MinuteSeries)
+    if any(len(series) != count for series in found.values()):
         raise PeerError("a history of another length")
-    if not all(value is None or type(value) in (int, float) for value in values):
-        raise PeerError("a history with values that are not numbers")
-    return values
+    return found
+
+
+class ClusterMinutes(Struct, frozen=True, rename={"start": "from"}):
+    """The series of all nodes from `start` on, seconds since 1970."""
+
+    step_s: int
+    start: int
+    left: Mapping[str, float]
+    nodes: Mapping[str, MinuteSeries]
+    states: MinuteSeries
 
 
 def joined(
     first: int,
     count: int,
-    found: Mapping[str, dict[str, Values] | None],
+    found: Mapping[str, MinuteSeries | None],
     left: Mapping[str, float] | None = None,
-) -> dict[str, Any]:
+) -> ClusterMinutes:
     """Return the series of all nodes, with None for each value of a node that did not answer.
 
     `left` has the times when nodes stopped; they have no events afterwards. Every node knows the states of all agents,
     so each minute uses the first node that has them.
     """
     nothing: Values = [None] * count
-    known: Sequence[dict[str, Values]] = [each for each in found.values() if each is not None]
-    return {
-        "step_s": STEP_S,
-        "from": first * STEP_S,
-        "left": dict(left or {}),
-        "nodes": {
+    known: Sequence[MinuteSeries] = [each for each in found.values() if each is not None]
+    return ClusterMinutes(
+        step_s=STEP_S,
+        start=first * STEP_S,
+        left=dict(left or {}),
+        nodes={
             node: {name: series[name] if series is not None else nothing for name in SERIES}
             for node, series in found.items()
         },
-        "states": {
+        states={
             name: [next((s[name][at] for s in known if s[name][at] is not None), None) for at in range(count)]
             for name in STATES
         },
-    }
+    )

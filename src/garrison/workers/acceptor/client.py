@@ -14,6 +14,7 @@ from dataclasses import replace
 from garrison.channel.listen_server import most_agents, most_connections, open_socket
 from garrison.channel.ports import AgentServerDependencies
 from garrison.channel.request_client import CANNOT_SEND
+from garrison.cluster.questions.nodes import ProcessStatus
 from garrison.config.home import Home
 from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.ground.errors import PeerError
@@ -274,17 +275,17 @@ class AcceptorPool:
             return CANNOT_SEND
         return answer if isinstance(answer, bytes) else CANNOT_SEND
 
-    def rows(self) -> list[dict[str, object]]:
+    def rows(self) -> list[ProcessStatus]:
         """The state of each acceptor, for operators."""
         return [
-            {
-                "name": each.name,
-                "pid": each.child.pid,
-                "open": each.is_open,
-                "agents": self._claims.count(each.number),
-                "starts": each.child.starts,
-                "events": each.received,
-                "dropped": each.figures.dropped,
-            }
+            ProcessStatus(
+                name=each.name,
+                pid=each.child.pid,
+                open=each.is_open,
+                agents=self._claims.count(each.number),
+                starts=each.child.starts,
+                events=each.received,
+                dropped=each.figures.dropped,
+            )
             for each in self._acceptors
         ]

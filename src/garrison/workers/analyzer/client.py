@@ -8,6 +8,7 @@ from collections.abc import Callable
 from garrison.alerts.response import ResponseOrder
 from garrison.alerts.tally import AlertCounts
 from garrison.analysis.modules.assessment_results import DumpRequest
+from garrison.cluster.questions.nodes import ProcessStatus
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.ground.clock import Clock
@@ -189,14 +190,14 @@ class AnalyzerClient:
             return "the analyzer is being started anew"
         return self.events.figures.reason
 
-    def row(self) -> dict[str, object]:
+    def row(self) -> ProcessStatus:
         """The state of the process, for operators."""
-        return {
-            "name": "analyzer",
-            "pid": self._child.pid,
-            "open": self.opened.is_set(),
-            "agents": 0,
-            "starts": self._child.starts,
-            "events": self.events.figures.received,
-            "dropped": 0,
-        }
+        return ProcessStatus(
+            name="analyzer",
+            pid=self._child.pid,
+            open=self.opened.is_set(),
+            agents=0,
+            starts=self._child.starts,
+            events=self.events.figures.received,
+            dropped=0,
+        )

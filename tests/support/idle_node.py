@@ -1,0 +1,39 @@
+"""A real node `m1` with all its parts, none of which runs."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+from contextlib import redirect_stdout
+from pathlib import Path
+
+from garrison.cli.main import main
+from garrison.config.home import Home
+from garrison.config.load import load_manager
+from garrison.ground.clock import SystemClock
+from garrison.ground.tasks import start
+from garrison.node.assemble import Node
+from tests.support.clock import SeededEntropy
+from tests.support.wait import until
+
+
+def idle_node(folder: Path) -> Node:
+    home = Home(folder / "m1")
+    assert main(["init", "manager", "--home", str(home.root), "--node-name", "m1", "--key", "k" * 32]) == 0
+    return Node(home, load_manager(home), SystemClock(), SeededEntropy())
+
+
+def printed_by(folder: Path, *words: str) -> str:
+    """The output of `garrison WORDS`, which must succeed, while only the node's control socket runs."""
+
+    async def run() -> str:
+        node = idle_node(folder)
+        serving = start(node.control.run(node.stop), name="control")
+        await until(node.home.control_socket.exists)
+        with redirect_stdout(io.StringIO()) as output:
+            assert await asyncio.to_thread(main, [*words, "--home", str(node.home.root)]) == 0
+        node.stop.set()
+        await serving
+        return output.getvalue()
+
+    return asyncio.run(run())

@@ -1,0 +1,68 @@
+"""Questions by their names on the wire, and answers of which a test writes only the members that matter."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from types import SimpleNamespace
+from typing import Any
+
+from msgspec import UNSET, UnsetType, inspect
+
+from garrison.fabric.dispatcher import Dispatcher
+from garrison.ground.clock import SystemClock
+from garrison.ground.questions import TABLE, Question, Via, convert, plain, read_question
+
+
+def kind_named(name: str, via: Via = Via.SOCKET) -> type[Question[Any]]:
+    (kind,) = (kind for kind, each in TABLE.items() if each.name == name and via in each.via)
+    return kind
+
+
+def arguments_of(question: Question[Any]) -> dict[str, Any]:
+    """The plain members of a question that are set, without the account."""
+    return {
+        name: value
+        for name, value in plain(question).items()
+        if value not in (None, "") and name != "asked_by"
+    }
+
+
+async def command(dispatcher: Dispatcher, name: str, given: Mapping[str, Any], who: str = "?") -> Any:
+    """The plain answer that a tool on the dispatcher's node gets."""
+    return plain(await dispatcher.run(read_question(dict(given), kind_named(name)), who))
+
+
+def dependencies(link: Any, lease: Any = None, **parts: Any) -> Any:
+    """The dependencies of commands with only these parts, and a dispatcher."""
+    return SimpleNamespace(link=link, lease=lease, dispatcher=Dispatcher(link, lease, SystemClock()), **parts)
+
+
+def filled(values: Any, kind: Any) -> Any:
+    """The values as `kind`; required members that they lack are zero or empty."""
+    return convert(_filled(plain(values), inspect.type_info(kind)), kind)
+
+
+def _filled(value: Any, kind: inspect.Type) -> Any:
+    match kind, value:
+        case inspect.UnionType(types), _ if value is not UNSET or not kind.includes_none:
+            return _filled(value, types[0])
+        case inspect.StructType(fields=fields) | inspect.DataclassType(fields=fields), dict() | UnsetType():
+            known = value or {}
+            wanted = {
+                each.encode_name: each.type for each in fields if each.required or each.encode_name in known
+            }
+            return {name: _filled(known.get(name, UNSET), each) for name, each in wanted.items()}
+        case inspect.CollectionType(item), list() | UnsetType():
+            return [_filled(each, item) for each in value or ()]
+        case inspect.DictType(_, item), dict() | UnsetType():
+            return {name: _filled(each, item) for name, each in (value or {}).items()}
+        case inspect.LiteralType(choices), UnsetType():
+            return choices[0]
+        case _, UnsetType():
+            return {
+                inspect.StrType: "",
+                inspect.IntType: 0,
+                inspect.FloatType: 0,
+                inspect.BoolType: False,
+            }.get(type(kind))
+    return value
