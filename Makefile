@@ -7,12 +7,13 @@ SIMULATIONS ?= 2000
 # Real log lines, where the reference data lies beside the checkout; else the demo makes its own.
 DEMO_LOG := $(wildcard ../shared/logs/OpenSSH_2k.log)
 
-.PHONY: help demo test chaos losses check format deps lock clean bench-analysis bench-sigma compiled test-compiled bench-compiled
+.PHONY: help demo test test-peers chaos losses check format deps lock clean bench-analysis bench-sigma compiled test-compiled bench-compiled
 
 help:
 	@echo "make demo          three managers, agents, alerts, a failover: narrated, ends by itself"
 	@echo "make demo KEEP=1   the same, and stays up to be explored"
 	@echo "make test          all tests"
+	@echo "make test-peers    the outputs against a real OpenSearch and a real Kafka; needs Java 17 and Maven"
 	@echo "make chaos         thousands of simulated clusters, then a real one under every fault: a table of outages"
 	@echo "make losses        a node under every fault with 500 numbered lines a second: a table of what is lost (as root)"
 	@echo "make check         format, lint, strict types, then all tests"
@@ -32,6 +33,9 @@ demo: .venv/.installed
 test: .venv/.installed
 	@scripts/debian-packages --if-root
 	@$(PYTHON) -m pytest -n 4 --dist loadgroup --no-loadscope-reorder
+
+test-peers: .venv/.installed
+	@GARRISON_JAVA_PEERS=1 $(PYTHON) -m pytest -rs --timeout 1800 tests/outputs/java
 
 chaos: .venv/.installed
 	@$(PYTHON) -m tests.simulation --runs $(SIMULATIONS)

@@ -267,7 +267,7 @@ SHAPED_LIKE_A_STOCK_FILE = """<!--
   <wodle name="syscollector"><disabled>no</disabled></wodle>
   <sca><enabled>yes</enabled></sca>
   <vulnerability-detection><enabled>yes</enabled></vulnerability-detection>
-  <indexer><hosts><host>https://127.0.0.1:9200</host></hosts></indexer>
+  <indexer><enabled>yes</enabled><hosts><host>https://127.0.0.1:9200</host></hosts></indexer>
   <syscheck><directories check_all="yes">/etc,/usr/bin</directories></syscheck>
   <global><white_list>127.0.0.1</white_list><white_list>^localhost.localdomain$</white_list></global>
   <command><name>x</name><executable>x</executable></command>
@@ -294,11 +294,11 @@ def test_a_file_of_a_stock_shape_is_read_with_a_word_for_everything_unused() -> 
         parsed.config.auth.purge and parsed.config.cluster.disabled and parsed.config.remotes[0].port == 1514
     )
     assert [fault.found for fault in parsed.warnings] == [
-        "options of <global> without effect: smtp_server, email_from, update_check",
+        "options of <global> without effect: update_check",
         *(
             f"section <{name}> has no effect"
             for name in (
-                "logging", "rootcheck", "wodle name=\"syscollector\"", "sca", "vulnerability-detection", "indexer", "syscheck",
+                "logging", "rootcheck", "wodle name=\"syscollector\"", "sca", "vulnerability-detection", "syscheck",
                 "localfile", "localfile",
             )
         ),

@@ -28,7 +28,7 @@ SECTIONS = {
     "cluster": f"<key>{KEY}</key><nodes><node>a</node></nodes>",
     "auth": "",
     "remote": "",
-    "global": "",
+    "global": "<email_notification>yes</email_notification><smtp_server>a</smtp_server><email_from>a</email_from><email_to>a</email_to>",
     "alerts": "",
     "ruleset": "",
     "rule_test": "",
@@ -36,6 +36,7 @@ SECTIONS = {
     "active-response": "<command>a</command><location>local</location>",
 }
 NO_PATHS = {
+    "global/email_idsname": "a header of mails",
     "cluster/name": "a name may hold a slash",
     "auth/ciphers": "words for OpenSSL",
     "global/custom_alert_output": "a layout of lines",

@@ -95,3 +95,7 @@ class OutputLab:
 
     def dead_letters(self) -> list[dict[str, Any]]:
         return read_rows(self.home.dead_letters / f"{self.config.name}.dead.json")
+
+
+def indexer_section(*hosts: str, options: str = "") -> str:
+    return f"<indexer><enabled>yes</enabled><hosts><host>{'</host><host>'.join(hosts)}</host></hosts>{options}</indexer>"

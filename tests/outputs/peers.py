@@ -10,6 +10,7 @@ import subprocess
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from email import message_from_bytes, policy
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
@@ -17,6 +18,7 @@ from typing import Any
 import pytest
 
 from garrison.ground.processes import die_with_parent
+from tests.support.ports import free_port
 from tests.support.wait import until
 
 
@@ -111,3 +113,25 @@ class HttpReceiver(ThreadingHTTPServer):
     def __exit__(self, *error: object) -> None:
         self.shutdown()
         self.server_close()
+
+
+class MailServer:
+    """A real SMTP server for mails up to 20,000 bytes. `ports` has a port for each value of `<smtp_security>`."""
+
+    def __init__(self, folder: Path) -> None:
+        if not Path("/usr/lib/python3/dist-packages/aiosmtpd").exists():
+            pytest.skip("python3-aiosmtpd is not installed")
+        self.folder, self.certificate = folder, certificate(folder)
+        self.ports = {name: free_port() for name in ("none", "starttls", "tls")}
+        command = ["/usr/bin/python3", "-I", Path(__file__).with_name("smtp_server.py"), *self.ports.values()]
+        self.running = running(command, self.ports["none"], folder)
+
+    def section(self, options: str = "", security: str = "none") -> str:
+        server = f"<smtp_server>127.0.0.1</smtp_server><smtp_port>{self.ports[security]}</smtp_port><smtp_security>{security}</smtp_security>"
+        return f"<global><email_notification>yes</email_notification><email_from>node@example.org</email_from>{server}{options}</global>"
+
+    def mails(self, recipient: str) -> list[Any]:
+        return [
+            message_from_bytes(each.read_bytes(), policy=policy.default)
+            for each in sorted(self.folder.glob(f"{recipient}/*"))
+        ]

@@ -290,6 +290,8 @@ class InternalOptions:
     remoted_tcp_keepcnt: int = 3
     remoted_guess_agent_group: int = 0
     logcollector_remote_commands: int = 0
+    maild_grouping: int = 1
+    maild_full_subject: int = 0
     monitord_delete_old_agents_min: int = 0
     analysisd_show_hidden_labels: int = 0
     analysisd_log_fw: int = 1

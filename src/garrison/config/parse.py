@@ -129,7 +129,8 @@ def parse_manager(
     _check_listeners(list(zip(remote_sections, remotes, strict=True)), auth_sections, auth, faults)
     globals_ = take("global")
     responding = read_responding(take("command"), take("active-response"), globals_)
-    outputs = read_outputs(take)
+    options = _internal(internal, faults)
+    outputs = read_outputs(take, options)  # before `read_global`, which reports the options that nobody read
     config = ManagerConfig(
         outputs=outputs,
         global_=manager_sections.read_global(globals_),
@@ -142,7 +143,7 @@ def parse_manager(
         history=read_history(sections.take("history")),
         rule_test=manager_sections.read_rule_test(take("rule_test")),
         responding=responding,
-        internal=_internal(internal, faults),
+        internal=options,
     )
     sections.finish()
     for layer in layers:

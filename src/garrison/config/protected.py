@@ -20,12 +20,12 @@ from garrison.config.xml import XmlElement
 from garrison.ground.errors import Fault
 from garrison.ground.log import printable
 
-PROGRAMS = frozenset({"cluster/engine_path", "integration/name"})
+PROGRAMS = frozenset({"cluster/engine_path", "global/smtp_server", "integration/name"})
 """Options that name a program or a library of the host."""
 
 TLS_FILES = frozenset(
     f"{block}/{name}"
-    for block in ("output/ssl", "syslog_output/ssl")
+    for block in ("global/smtp_ssl", "indexer/ssl", "output/ssl", "syslog_output/ssl")
     for name in ("certificate_authorities/ca", "certificate", "key")
 )
 
@@ -96,6 +96,8 @@ def _value(element: XmlElement) -> str:
 def _options(elements: Iterable[XmlElement], parent: str = "") -> Iterator[tuple[str, XmlElement]]:
     for element in elements:
         option = parent + element.name
+        if option == "global/smtp_server" and "/" not in element.text:
+            continue  # a host, and no sendmail program
         if option in _PROTECTED:
             yield option, element
         elif element.children and any(each.startswith(f"{option}/") for each in _PROTECTED):

@@ -71,9 +71,10 @@ def _remote(remote: RemoteConfig) -> dict[str, Any]:
 
 
 def _global(config: ManagerConfig) -> Any:
-    none = dict.fromkeys(("email_notification", "prelude_output", "zeromq_output"), "no")
+    none = dict.fromkeys(("prelude_output", "zeromq_output"), "no")
     levels = dict.fromkeys(("integrity_checking", "rootkit_detection", "host_information"), _STOCK_LEVEL)
-    own = plain(asdict(config.global_), "global")
+    has_mail = any(each.kind == "mail" for each in config.outputs)
+    own = plain({"email_notification": has_mail, **asdict(config.global_)}, "global")
     return {"global": {**none, **levels, "stats": 4, "white_list": list(config.responding.white_list), **own}}
 
 

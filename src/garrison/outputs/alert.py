@@ -32,10 +32,16 @@ class OutgoingAlert:
     """The first byte in its alert file; TEST_OFFSET for a test alert."""
     at: datetime
     """The alert's time, in the zone of the node."""
-    fields: dict[str, Any]
-    """The object of alerts.json."""
     line: bytes
     """The JSON text to send: valid UTF-8, without repeated keys and without a newline."""
+    decoded: dict[str, Any] | None = None
+
+    @property
+    def fields(self) -> dict[str, Any]:
+        """The object of alerts.json. It is decoded at its first use, because fast destinations need only `line`."""
+        if self.decoded is None:
+            self.decoded = orjson.loads(self.line)
+        return self.decoded
 
     def text(self, path: str) -> str:
         """Return the member at `a.b` as text, a list with commas; an empty text if there is none."""
@@ -83,7 +89,7 @@ def decode_alert(line: bytes, identity: str, offset: int) -> OutgoingAlert | Non
             fields = alert_of(line.decode("utf-8", "replace").encode())
             fields = orjson.loads(encode_json(fields).decode("utf-8", "replace"))
             text = orjson.dumps(fields)
-        return OutgoingAlert(identity, offset, datetime.fromisoformat(fields["timestamp"]), fields, text)
+        return OutgoingAlert(identity, offset, datetime.fromisoformat(fields["timestamp"]), text, fields)
     except (ValueError, TypeError, KeyError):
         return None
 
@@ -101,7 +107,7 @@ def trial_alert(output: str, node_name: str, host_name: str, at: datetime) -> Ou
         "location": "garrison-outputs",
     }
     identity = f"{node_name}-test-{at:%Y%m%d%H%M%S%f}"
-    return OutgoingAlert(identity, TEST_OFFSET, at, fields, orjson.dumps(fields))
+    return OutgoingAlert(identity, TEST_OFFSET, at, orjson.dumps(fields))
 
 
 AlertTest = Callable[[OutgoingAlert], bool]

@@ -35,11 +35,10 @@ def decode_chunk(end: FileMark, lines: bytes, node_name: str, tests: Sequence[Al
             identity = f"{file}-{offset}-{zlib.crc32(line):x}"
             if (alert := decode_alert(line, identity, offset)) is None:
                 chunk.damaged.append((identity, line))
-            else:
+            elif not tests or all(test(alert) for test in tests):
+                alert.decoded = None  # a batch of decoded alerts does not fit into the processor's cache
                 chunk.alerts.append(alert)
         offset += len(line) + 1
-    for test in tests:
-        chunk.alerts = list(filter(test, chunk.alerts))
     return chunk
 
 

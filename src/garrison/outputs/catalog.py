@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import logging
 
-from garrison.config.outputs import kinds, stock
+from garrison.config.outputs import kinds, mail, stock
 from garrison.outputs.destination import Destination, OutputContext
 
 _LIBRARIES = ("aiokafka", "httpcore")
@@ -27,6 +27,30 @@ def make_destination(context: OutputContext) -> Destination:
             from garrison.outputs.destinations.syslog.client import SyslogConnection, SyslogDatagrams
 
             return (SyslogDatagrams if config.protocol == "udp" else SyslogConnection)(config, context)
+        case stock.IndexerConfig():
+            from garrison.outputs.destinations.indexer.client import IndexerDestination
+
+            return IndexerDestination(config, context)
+        case mail.MailConfig():
+            from garrison.outputs.destinations.mail.client import MailDestination
+
+            return MailDestination(config, context)
+        case mail.DailyReportConfig():
+            from garrison.outputs.destinations.mail.report_client import ReportDestination
+
+            return ReportDestination(config, context)
+        case kinds.MessageOutputConfig():
+            from garrison.outputs.destinations.message.client import MessageDestination
+
+            return MessageDestination(config, context)
+        case kinds.BrokerConfig() if context.config.kind == "kafka":
+            from garrison.outputs.destinations.kafka.client import KafkaDestination
+
+            return KafkaDestination(config, context)
+        case kinds.BrokerConfig():
+            from garrison.outputs.destinations.nats.client import NatsDestination
+
+            return NatsDestination(config, context)
         case kinds.WebhookConfig():
             from garrison.outputs.destinations.webhook.client import WebhookDestination
 

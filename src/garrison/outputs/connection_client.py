@@ -19,6 +19,7 @@ from garrison.outputs.destination import (
     DestinationAway,
     OutputContext,
 )
+from garrison.outputs.schemas import in_schema
 from garrison.outputs.status import safe_reason
 
 log = logging.getLogger(__name__)
@@ -53,7 +54,7 @@ class DestinationConnection:
                 if not self._is_started:
                     self._is_started = True
                     await destination.start()
-                receipt = await destination.send(batch)
+                receipt = await destination.send(in_schema(batch, self._context.config.schema))
             assert 0 < receipt.done <= len(batch) and all(index < receipt.done for index in receipt.refused)
         return BatchReceipt(receipt.done, {index: self._safe(why) for index, why in receipt.refused.items()})
 
@@ -81,6 +82,8 @@ class DestinationConnection:
             raise DestinationAway(self._safe(str(error)), error.retry_after_s) from None
         except TimeoutError:
             raise timeout_error(f"no answer within {self._context.config.timeout_s:g} s") from None
+        except ModuleNotFoundError as error:
+            raise DestinationAway(f"the library {error.name} is missing: install garrison[outputs]") from None
         except (OSError, GarrisonError) as error:
             raise DestinationAway(self._safe(failure_text(error))) from None
         except Exception as error:  # noqa: BLE001 - the usual traceback would show a library's text with its secrets

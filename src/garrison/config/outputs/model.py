@@ -47,6 +47,7 @@ class OutputConfig:
     kind: str
     destination: DestinationConfig
     filter: OutputFilter = OutputFilter()
+    schema: str = "wazuh"
     timeout_s: float = TIMEOUT_S
     sends_past: bool = False
     """True if a new output begins with the oldest alert file."""

@@ -13,20 +13,32 @@ from garrison.config.settings import is_secret
 from garrison.config.xml import XmlElement
 from garrison.ground.query import QueryError, parse_query
 
+SCHEMAS = ("wazuh", "ecs", "ocsf")
+
 MIN_TOKEN_CHARS = 8
 """Parts of a secret URL from this length on are masked alone, too. Half masks ordinary words; twice shows
 short tokens."""
 
 
 def output_of(
-    section: Section, kind: str, name: str, destination: DestinationConfig, wanted: OutputFilter
+    section: Section,
+    kind: str,
+    name: str,
+    destination: DestinationConfig,
+    wanted: OutputFilter,
+    *,
+    is_json: bool = False,
 ) -> OutputConfig:
-    """Return the output of a section, and report its unknown options. `<output_name>` overrides `name`."""
+    """Return the output of a section, and report its unknown options. `<output_name>` overrides `name`.
+
+    A destination that sends JSON (`is_json`) has the option `<schema>`.
+    """
     config = OutputConfig(
         name=section.text("output_name", plain_name(name), file_name_check),
         kind=kind,
         destination=destination,
         filter=wanted,
+        schema=section.choice("schema", "wazuh", SCHEMAS) if is_json else "wazuh",
         timeout_s=section.interval("send_timeout", TIMEOUT_S, 1),
         sends_past=section.choice("start_at", "end", ("beginning", "end")) == "beginning",
         secrets=secrets_of(section.element.children),

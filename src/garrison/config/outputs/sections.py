@@ -6,9 +6,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import count
 
+from garrison.config.model import InternalOptions
 from garrison.config.outputs.kinds import read_output
+from garrison.config.outputs.mail import read_mail
 from garrison.config.outputs.model import OutputConfig
-from garrison.config.outputs.stock import read_integration, read_syslog_output
+from garrison.config.outputs.stock import read_indexer, read_integration, read_syslog_output
 from garrison.config.sections.reading import Section
 
 MAX_OUTPUTS = 200
@@ -17,15 +19,17 @@ MAX_OUTPUTS = 200
 _READERS: dict[str, Callable[[Section], OutputConfig | None]] = {
     "integration": read_integration,
     "syslog_output": read_syslog_output,
+    "indexer": read_indexer,
     "output": read_output,
 }
 
 
-def read_outputs(take: Callable[[str], list[Section]]) -> tuple[OutputConfig, ...]:
+def read_outputs(take: Callable[[str], list[Section]], internal: InternalOptions) -> tuple[OutputConfig, ...]:
     """Return all outputs. `take` returns the sections of one name."""
     found = [
         (each, config) for name, read in _READERS.items() for each in take(name) if (config := read(each))
     ]
+    found += read_mail(take, internal)
     for section, _ in found[MAX_OUTPUTS : MAX_OUTPUTS + 1]:
         section.faults.add(
             section.element.line, "the node has too many outputs", f"use at most {MAX_OUTPUTS}"

@@ -5,10 +5,11 @@ Source of names and defaults: src/config/integrator-config.c and csyslogd-config
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, field, replace
 
 from garrison.config.outputs.model import OutputConfig, TlsConfig
-from garrison.config.outputs.options import output_of, read_filter, read_tls, require
+from garrison.config.outputs.options import SCHEMAS, http_url, output_of, read_filter, read_tls, require
 from garrison.config.sections.checks import file_name_check, host_check
 from garrison.config.sections.reading import Section
 
@@ -44,7 +45,9 @@ def read_integration(section: Section) -> OutputConfig:
         timeout_s=section.number("timeout", 10, 0, 86400),
         retries=section.number("retries", 3, 0, 1000),
     )
-    config = output_of(section, "script", script.name, script, read_filter(section, "event_location"))
+    config = output_of(
+        section, "script", script.name, script, read_filter(section, "event_location"), is_json=script.is_json
+    )
     own_s = 0 if section.has("send_timeout") else script.timeout_s * (script.retries + 1)
     return replace(config, timeout_s=config.timeout_s + own_s)
 
@@ -81,5 +84,60 @@ def read_syslog_output(section: Section) -> OutputConfig:
         tls=tls,
     )
     return output_of(
-        section, "syslog", f"syslog-{syslog.server}", syslog, read_filter(section, group_is_pattern=True)
+        section,
+        "syslog",
+        f"syslog-{syslog.server}",
+        syslog,
+        read_filter(section, group_is_pattern=True),
+        is_json=syslog.format == "json",
+    )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class IndexerConfig:
+    """`<indexer>`. The login and `index_prefix` are ours; the day follows the prefix."""
+
+    hosts: tuple[str, ...]
+    index_prefix: str
+    username: str
+    password: str = field(repr=False)
+    api_key: str = field(repr=False)
+    tls: TlsConfig | None
+
+    @property
+    def target(self) -> str:
+        return ", ".join(self.hosts)
+
+
+def read_indexer(section: Section) -> OutputConfig | None:
+    """Return one `<indexer>`; None unless it is enabled."""
+    if not section.flag("enabled", False):
+        if not section.has("enabled"):
+            section.faults.warn(
+                section.element.line, "section <indexer> has no effect", "add <enabled>yes</enabled>"
+            )
+        return None
+    require(section, "hosts")
+    hosts = []
+    for block in section.sections("hosts"):
+        require(block, "host")
+        hosts += [http_url(block, each).rstrip("/") for each in block.each("host")]
+        block.finish()
+    schema = section.choice("schema", "wazuh", SCHEMAS)
+    indexer = IndexerConfig(
+        hosts=tuple(hosts),
+        index_prefix=section.text(
+            "index_prefix", "wazuh-alerts-4.x-" if schema == "wazuh" else f"garrison-{schema}-", _prefix_check
+        ),
+        username=section.text("username", ""),
+        password=section.text("password", ""),
+        api_key=section.text("api_key", ""),
+        tls=read_tls(section),
+    )
+    return replace(output_of(section, "indexer", "indexer", indexer, read_filter(section)), schema=schema)
+
+
+def _prefix_check(text: str) -> str | None:
+    return (
+        None if re.fullmatch(r"[a-z0-9][a-z0-9._-]{0,99}", text) else "small letters, digits, '.', '_' or '-'"
     )

@@ -25,10 +25,9 @@ from garrison.config.sections.reading import Faults, Section
 from garrison.ground.log import printable
 
 _GLOBAL_WITHOUT_EFFECT = (
-    "compress_alerts cti-url email_from email_idsname email_log_source email_maxperhour "
-    "email_reply_to email_to forward_to geoip6_db_path geoip_db_path geoipdb helo_server host_information "
+    "compress_alerts cti-url forward_to geoip6_db_path geoip_db_path geoipdb host_information "
     "integrity_checking limits picviz_output picviz_socket prelude_log_level prelude_output prelude_profile "
-    "queue_size rootkit_detection smtp_server stats update_check zeromq_client_cert zeromq_output "
+    "queue_size rootkit_detection stats update_check zeromq_client_cert zeromq_output "
     "zeromq_server_cert zeromq_uri"
 ).split()
 
@@ -66,11 +65,6 @@ def read_global(sections: list[Section]) -> GlobalConfig:
             rotate_interval_s=_rotate_interval(section, config.rotate_interval_s),
             max_output_size=_max_output_size(section, config.max_output_size),
         )
-        if section.flag("email_notification", False):
-            element = section.last("email_notification")
-            assert element is not None
-            expected = "set <email_notification> to no"
-            section.faults.warn(element.line, "Garrison sends no e-mail", expected)
         section.warn_unused(*_GLOBAL_WITHOUT_EFFECT)
         section.finish()
     return config

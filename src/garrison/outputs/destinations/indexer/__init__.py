@@ -1,0 +1,1 @@
+"""`<indexer>`: alerts as documents of OpenSearch or Elasticsearch."""

@@ -1,0 +1,94 @@
+"""Sends bulk requests to one host of the indexer, and to the next one after each failure."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Sequence
+from itertools import cycle
+
+from garrison.config.outputs.stock import IndexerConfig
+from garrison.outputs.alert import OutgoingAlert
+from garrison.outputs.destination import (
+    BatchReceipt,
+    BatchRefused,
+    Destination,
+    DestinationAway,
+    OutputContext,
+)
+from garrison.outputs.destinations.http_client import (
+    MAX_ANSWER_BYTES,
+    DestinationAnswer,
+    HttpSender,
+    basic_login,
+)
+from garrison.outputs.destinations.indexer import bulk
+from garrison.outputs.destinations.tls_load import load_client_tls
+
+log = logging.getLogger(__name__)
+
+
+class IndexerDestination(Destination):
+    """An alert is delivered when the answer confirms its document."""
+
+    max_batch = 4000
+
+    def __init__(self, config: IndexerConfig, context: OutputContext) -> None:
+        self._config = config
+        self._context = context
+        self._hosts = cycle(config.hosts)
+        self._host = ""
+        self._http: HttpSender | None = None
+        self._may_use_templates = True
+
+    async def start(self) -> None:
+        config = self._config
+        login = (
+            f"ApiKey {config.api_key}" if config.api_key else basic_login(config.username, config.password)
+        )
+        self._host = next(self._hosts)
+        self._http = HttpSender(await load_client_tls(config.tls, self._context.home.root), login)
+        if self._may_use_templates:
+            await self._add_template(self._http)
+
+    async def _add_template(self, http: HttpSender) -> None:
+        prefix = self._config.index_prefix
+        answer = await http.request("GET", f"{self._host}/_template?filter_path=*.index_patterns")
+        if answer.status == 200 and not bulk.has_template(answer.body, prefix):
+            template = bulk.index_template(prefix, self._context.config.schema)
+            answer = await http.request(
+                "PUT", f"{self._host}/_template/garrison-{prefix.rstrip('-')}", template
+            )
+        if answer.status == 403:
+            self._may_use_templates = False
+            log.warning(
+                "Output '%s' may not manage templates: make sure that %s* has one",
+                self._context.config.name,
+                prefix,
+            )
+        elif answer.status != 200:
+            raise self._failure(answer)
+
+    async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
+        assert self._http is not None
+        body = bulk.encode_bulk(
+            batch, self._config.index_prefix, adds_time=self._context.config.schema != "ecs"
+        )
+        answer = await self._http.request(
+            "POST", self._host + bulk.BULK_PATH, body, {"Content-Type": "application/x-ndjson"}
+        )
+        if answer.status == 413:
+            raise BatchRefused(answer.reason)
+        if answer.status != 200:
+            raise self._failure(answer)
+        if len(answer.body) > MAX_ANSWER_BYTES and len(batch) > 1:
+            raise BatchRefused("the errors of the batch do not fit into one answer")
+        return bulk.receipt_of(answer.body, len(batch))
+
+    def _failure(self, answer: DestinationAnswer) -> DestinationAway:
+        return DestinationAway(
+            f"{self._host}: {answer.reason}{bulk.explanation_of(answer.body)}", answer.retry_after_s
+        )
+
+    async def close(self) -> None:
+        if self._http is not None:
+            await self._http.close()

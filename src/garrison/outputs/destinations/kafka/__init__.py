@@ -1,0 +1,1 @@
+"""Alerts as records of a Kafka topic."""

@@ -1,0 +1,80 @@
+"""Produces alerts to a Kafka topic. The key is the agent's id, so that its alerts stay in order in one partition."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+from aiokafka import AIOKafkaProducer
+from aiokafka.errors import KafkaConnectionError, KafkaError, MessageSizeTooLargeError
+
+from garrison.config.outputs.kinds import BrokerConfig
+from garrison.ground.tasks import start
+from garrison.outputs.alert import OutgoingAlert
+from garrison.outputs.destination import BatchReceipt, Destination, DestinationAway, OutputContext
+from garrison.outputs.destinations.tls_load import load_client_tls
+
+_TOO_LARGE = "the alert is larger than the producer or the topic allows"
+
+
+class KafkaDestination(Destination):
+    """An alert is delivered when all replicas that are in sync have it. The header `id` lets a consumer drop repeats."""
+
+    def __init__(self, config: BrokerConfig, context: OutputContext) -> None:
+        self._config = config
+        self._context = context
+        self._producer: AIOKafkaProducer | None = None
+
+    async def start(self) -> None:
+        config = self._config
+        self._producer = AIOKafkaProducer(
+            bootstrap_servers=list(config.servers),
+            client_id=f"garrison-{self._context.node_name}",
+            acks="all",
+            request_timeout_ms=int(
+                self._context.config.timeout_s * 1000 / 3
+            ),  # so that its own reason comes first
+            security_protocol=("SASL_" if config.username else "") + ("SSL" if config.tls else "PLAINTEXT"),
+            ssl_context=await load_client_tls(config.tls, self._context.home.root) if config.tls else None,
+            sasl_mechanism=config.mechanism,
+            sasl_plain_username=config.username,
+            sasl_plain_password=config.password,
+        )
+        try:
+            await self._producer.start()
+        except KafkaConnectionError:  # aiokafka raises the same error for all three causes
+            raise DestinationAway(
+                "no broker accepts the connection; check address, certificates and login"
+            ) from None
+        except KafkaError as error:
+            raise DestinationAway(str(error)) from None
+
+    async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
+        assert self._producer is not None
+        pending: dict[int, asyncio.Future[object]] = {}
+        refused = {}
+        try:
+            for index, alert in enumerate(batch):
+                try:
+                    key, headers = alert.text("agent.id").encode(), [("id", alert.id.encode())]
+                    pending[index] = await self._producer.send(
+                        self._config.topic, alert.line, key, headers=headers
+                    )
+                except MessageSizeTooLargeError:
+                    refused[index] = _TOO_LARGE
+            for index, future in pending.items():
+                try:
+                    await future
+                except MessageSizeTooLargeError:
+                    refused[index] = _TOO_LARGE
+        except KafkaError as error:
+            raise DestinationAway(str(error)) from None
+        finally:
+            for future in pending.values():
+                future.cancel()  # else asyncio logs the same error for each alert
+        return BatchReceipt(len(batch), refused)
+
+    async def close(self) -> None:
+        if self._producer is not None:
+            # A stop that is cancelled leaves the producer's tasks and sockets behind.
+            await asyncio.shield(start(self._producer.stop(), name="end of a Kafka producer"))

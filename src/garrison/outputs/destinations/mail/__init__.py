@@ -1,0 +1,1 @@
+"""Alerts and daily reports by mail."""

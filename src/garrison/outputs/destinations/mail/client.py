@@ -1,0 +1,107 @@
+"""Sends alerts by mail: grouped, and within a limit for each hour."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import closing, suppress
+from pathlib import Path
+from tempfile import TemporaryFile
+
+import aiosmtplib
+
+from garrison.config.outputs.mail import MailConfig, SmtpConfig
+from garrison.outputs.alert import OutgoingAlert
+from garrison.outputs.connection_client import CLOSE_TIMEOUT_S, failure_text
+from garrison.outputs.destination import (
+    BatchReceipt,
+    BatchRefused,
+    Destination,
+    DestinationAway,
+    OutputContext,
+)
+from garrison.outputs.destinations.mail.texts import MailText, alerts_mail, encode_mail
+from garrison.outputs.destinations.program_client import run_program
+from garrison.outputs.destinations.tls_load import load_client_tls
+
+GROUP_S = 10.0
+"""The first alert of a mail waits this long for others, as in 4.x. Half sends more mails; twice tells people later."""
+
+_HOUR_S = 3600
+"""The period of `<email_maxperhour>`."""
+_TOO_LARGE = 552
+
+
+class MailDestination(Destination):
+    """Alerts beyond the limit wait for the next full hour, and then go in one mail."""
+
+    def __init__(self, config: MailConfig, context: OutputContext) -> None:
+        self._config = config
+        self._context = context
+        self._hour = 0.0
+        self._sent = 0
+        self._was_held = False
+
+    def delay_s(self, oldest: OutgoingAlert) -> float:
+        now = self._context.clock.now().timestamp()
+        if now // _HOUR_S != self._hour:
+            self._hour, self._sent = now // _HOUR_S, 0
+        if not self._config.is_limited:
+            return 0.0
+        if self._sent >= self._config.smtp.max_per_hour:
+            self._was_held = True
+            return _HOUR_S - now % _HOUR_S
+        return GROUP_S - abs(now - oldest.at.timestamp()) if self._config.is_grouped else 0.0
+
+    async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
+        config = self._config
+        alerts = batch if config.is_grouped or self._was_held else batch[:1]
+        await send_mail(alerts_mail(alerts, config), config.smtp, config.target, self._context)
+        self._sent, self._was_held = self._sent + 1, False
+        return BatchReceipt(len(alerts))
+
+
+async def send_mail(text: MailText, smtp: SmtpConfig, recipient: str, context: OutputContext) -> None:
+    """Hand one mail over. Raises `BatchRefused` if the server refuses its content, else `DestinationAway`."""
+    mail = await asyncio.to_thread(encode_mail, text, smtp, recipient, context.clock.now())
+    if smtp.server.startswith("/"):
+        await _sendmail(mail, Path(smtp.server), context.home.root)
+        return
+    try:
+        await _submit(mail, smtp, recipient, context)
+    except aiosmtplib.SMTPRecipientsRefused as error:
+        raise DestinationAway(f"SMTP {error.recipients[0].code} {error.recipients[0].message}") from None
+    except aiosmtplib.SMTPResponseException as error:
+        is_final = error.code == _TOO_LARGE or (
+            isinstance(error, aiosmtplib.SMTPDataError) and error.code >= 500
+        )
+        raise (BatchRefused if is_final else DestinationAway)(f"SMTP {error.code} {error.message}") from None
+    except aiosmtplib.SMTPException as error:
+        raise DestinationAway(failure_text(error)) from None
+
+
+async def _submit(mail: bytes, smtp: SmtpConfig, recipient: str, context: OutputContext) -> None:
+    client = aiosmtplib.SMTP(
+        hostname=smtp.server,
+        port=smtp.port,
+        local_hostname=smtp.helo or context.host_name,
+        username=smtp.username or None,
+        password=smtp.password,
+        use_tls=smtp.security == "tls",
+        start_tls=smtp.security == "starttls",
+        tls_context=None if smtp.security == "none" else await load_client_tls(smtp.tls, context.home.root),
+    )
+    with closing(client):
+        await client.connect()
+        await client.sendmail(smtp.sender, [recipient], mail)
+        with suppress(aiosmtplib.SMTPException, OSError):  # the server has the mail
+            await client.quit(timeout=CLOSE_TIMEOUT_S)
+
+
+async def _sendmail(mail: bytes, program: Path, home: Path) -> None:
+    with TemporaryFile() as file:
+        file.write(mail.replace(b"\r\n", b"\n"))
+        file.seek(0)
+        result = await run_program(program, ["-t", "-i"], home, file)
+    if result.status:
+        raise DestinationAway(result.reason)

@@ -1,0 +1,78 @@
+"""`<reports>`: one mail for each day with alerts.
+
+The cursor rests on the day's first alert until the day is over. The report then counts the day's files, so that a
+restart loses no counts. The file `reported` names the last day that was sent.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import closing
+from datetime import date, datetime, time, timedelta
+from itertools import takewhile
+
+from garrison.config.outputs.mail import DailyReportConfig
+from garrison.ground.files import write_atomic
+from garrison.outputs.alert import TEST_OFFSET, OutgoingAlert, filter_tests
+from garrison.outputs.backlog import decode_chunk
+from garrison.outputs.cursor import OutputCursor
+from garrison.outputs.delivery_serve import READ_BYTES
+from garrison.outputs.destination import (
+    BatchReceipt,
+    BatchRefused,
+    Destination,
+    DestinationAway,
+    OutputContext,
+)
+from garrison.outputs.destinations.mail.client import send_mail
+from garrison.outputs.destinations.mail.texts import DailyCounts
+from garrison.outputs.follow_load import AlertFileReader, FollowedFiles
+
+AFTER_MIDNIGHT_S = 60
+"""Half may miss alerts that a slow disk still holds back; twice sends the report later."""
+
+
+class ReportDestination(Destination):
+    """An alert is delivered when the report of its day is sent."""
+
+    def __init__(self, config: DailyReportConfig, context: OutputContext) -> None:
+        self._config = config
+        self._context = context
+        self._path = context.folder / "reported"
+        self._reported = self._path.read_bytes() if self._path.exists() else b""
+
+    def delay_s(self, oldest: OutgoingAlert) -> float:
+        end = datetime.combine(oldest.at.date() + timedelta(days=1), time())  # in the zone of the node
+        wait_s = end.timestamp() + AFTER_MIDNIGHT_S - self._context.clock.now().timestamp()
+        return wait_s if wait_s < timedelta(days=2).total_seconds() else 0.0  # else the clock was wrong
+
+    async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
+        first, counts = batch[0], DailyCounts(self._config)
+        day = first.at.date()
+        if first.offset == TEST_OFFSET:
+            counts.add(first)
+            await self._mail(counts, first)
+        elif self._reported != str(day).encode():
+            await self._count(day, counts)
+            if counts.alerts:
+                await self._mail(counts, first)
+            self._reported = str(day).encode()
+            await asyncio.to_thread(write_atomic, self._path, self._reported)
+        return BatchReceipt(len(list(takewhile(lambda alert: alert.at.date() == day, batch))))
+
+    async def _count(self, day: date, counts: DailyCounts) -> None:
+        tests = [*filter_tests(self._context.config.filter), counts.is_wanted]
+        with closing(AlertFileReader(FollowedFiles(self._context.home.logs), OutputCursor(day))) as reader:
+            while (found := await asyncio.to_thread(reader.read, READ_BYTES)) and found[0].day == day:
+                for alert in decode_chunk(*found, self._context.node_name, tests).alerts:
+                    counts.add(alert)
+
+    async def _mail(self, counts: DailyCounts, first: OutgoingAlert) -> None:
+        text = counts.mail(
+            f"{self._context.config.name} {first.id}", first.at.date(), self._context.node_name
+        )
+        try:
+            await send_mail(text, self._config.smtp, self._config.target, self._context)
+        except BatchRefused as error:  # a smaller batch would give the same report
+            raise DestinationAway(str(error), retry_after_s=self._context.config.timeout_s) from None

@@ -1,0 +1,1 @@
+"""Alerts as messages of the chat and paging services that Apprise knows."""

@@ -1,0 +1,81 @@
+"""Publishes alerts to a JetStream stream of the site. The header `Nats-Msg-Id` lets the stream drop repeats."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+from nats import errors
+from nats.aio.client import Client
+from nats.js.errors import APIError, NoStreamResponseError
+
+from garrison.config.outputs.kinds import BrokerConfig
+from garrison.outputs.alert import OutgoingAlert
+from garrison.outputs.connection_client import failure_text
+from garrison.outputs.destination import BatchReceipt, Destination, DestinationAway, OutputContext
+from garrison.outputs.destinations.tls_load import load_client_tls
+
+_HEADER_BYTES = len(b"NATS/1.0\r\nNats-Msg-Id: \r\n\r\n")
+_TOO_LARGE_FOR_STREAM = 10054
+
+
+class NatsDestination(Destination):
+    """An alert is delivered when the stream has acknowledged it."""
+
+    max_batch = 200
+
+    def __init__(self, config: BrokerConfig, context: OutputContext) -> None:
+        self._config = config
+        self._context = context
+        self._client = Client()
+        self._last_error: Exception | None = None
+
+    async def start(self) -> None:
+        config = self._config
+        self._client, self._last_error = Client(), None
+        try:
+            await self._client.connect(
+                [f"nats://{server}" for server in config.servers],
+                user=config.username or None,
+                password=config.password or None,
+                tls=await load_client_tls(config.tls, self._context.home.root) if config.tls else None,
+                tls_handshake_first=config.tls is not None,
+                allow_reconnect=False,
+                max_reconnect_attempts=1,
+                reconnect_time_wait=0,
+                error_cb=self._note,
+            )
+        except errors.Error as error:
+            raise DestinationAway(failure_text(self._last_error or error)) from None
+
+    async def _note(self, error: Exception) -> None:
+        self._last_error = error
+
+    async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
+        results = await asyncio.gather(*map(self._publish, batch), return_exceptions=True)
+        for result in results:
+            if isinstance(result, NoStreamResponseError):
+                raise DestinationAway(f"no stream takes the subject {self._config.topic}")
+            if isinstance(result, BaseException):
+                raise DestinationAway(failure_text(self._last_error or result))
+        return BatchReceipt(
+            len(batch), {index: str(reason) for index, reason in enumerate(results) if reason}
+        )
+
+    async def _publish(self, alert: OutgoingAlert) -> str:
+        """Return the reason of a refusal, or an empty text."""
+        # The server counts the header too, and closes the connection for a larger message.
+        if len(alert.line) + len(alert.id) + _HEADER_BYTES > self._client.max_payload:
+            return "the alert is larger than max_payload of the server"
+        try:
+            await self._client.jetstream().publish(
+                self._config.topic, alert.line, headers={"Nats-Msg-Id": alert.id}
+            )
+        except APIError as error:
+            if error.err_code != _TOO_LARGE_FOR_STREAM:
+                raise
+            return "the alert is larger than max_msg_size of the stream"
+        return ""
+
+    async def close(self) -> None:
+        await self._client.close()

@@ -1,0 +1,136 @@
+"""An alert in the Elastic Common Schema, and as a Detection Finding of OCSF. Pure.
+
+Common fields get their standard names. The whole alert stays in `garrison` (ECS) or `unmapped` (OCSF).
+Sources: https://www.elastic.co/docs/reference/ecs, https://schema.ocsf.io/1.8.0/classes/detection_finding.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+import orjson
+
+from garrison.config.sections.checks import is_address
+from garrison.config.sections.reading import whole
+from garrison.ground import version
+from garrison.outputs.alert import OutgoingAlert
+from garrison.search.values import texts_of
+
+_ECS_TEXTS = {
+    "message": "rule.description",
+    "rule.id": "rule.id",
+    "rule.name": "rule.description",
+    "agent.id": "agent.id",
+    "agent.name": "agent.name",
+    "host.name": "agent.name",
+    "observer.name": "manager.name",
+    "event.original": "full_log",
+    "event.action": "data.action",
+    "process.name": "predecoder.program_name",
+    "source.address": "data.srcip",
+    "source.user.name": "data.srcuser",
+    "destination.address": "data.dstip",
+    "user.name": "data.dstuser",
+    "url.original": "data.url",
+    "file.path": "syscheck.path",
+    "file.hash.sha256": "syscheck.sha256_after",
+}
+_ECS_LISTS = {
+    "tags": "rule.groups",
+    "threat.technique.id": "rule.mitre.id",
+    "threat.technique.name": "rule.mitre.technique",
+    "threat.tactic.name": "rule.mitre.tactic",
+}
+_SEVERITY_LEVELS = (0, 4, 7, 12, 15)
+"""The first rule level of OCSF's informational, low, medium, high and critical."""
+
+
+def in_schema(batch: Sequence[OutgoingAlert], schema: str) -> Sequence[OutgoingAlert]:
+    """Return the alerts with their `line` in the schema `wazuh`, `ecs` or `ocsf`."""
+    if schema == "wazuh":
+        return batch
+    convert = ecs_event if schema == "ecs" else ocsf_finding
+    return [replace(alert, decoded=alert.fields, line=orjson.dumps(convert(alert))) for alert in batch]
+
+
+def ecs_event(alert: OutgoingAlert) -> dict[str, Any]:
+    """Return the event. `event.severity` is the rule's level."""
+    return _nested(
+        {
+            "@timestamp": alert.at.isoformat(timespec="milliseconds"),
+            "ecs.version": "9.4.0",
+            "event.kind": "alert",
+            "event.id": alert.id,
+            "event.severity": alert.level,
+            "observer.product": "Garrison",
+            "source": _endpoint(alert, "src"),
+            "destination": _endpoint(alert, "dst"),
+            **{name: alert.text(path) for name, path in _ECS_TEXTS.items()},
+            **{name: texts_of(alert.fields, path) for name, path in _ECS_LISTS.items()},
+            "garrison": orjson.Fragment(alert.line),
+        }
+    )
+
+
+def ocsf_finding(alert: OutgoingAlert) -> dict[str, Any]:
+    """Return the finding: class 2004, activity "Create", status "New"."""
+    evidence = _nested(
+        {
+            "src_endpoint": _endpoint(alert, "src"),
+            "dst_endpoint": _endpoint(alert, "dst"),
+            "user.name": alert.text("data.dstuser"),
+            "actor.user.name": alert.text("data.srcuser"),
+            "url.url_string": alert.text("data.url"),
+        }
+    )
+    techniques = texts_of(alert.fields, "rule.mitre.id")
+    return _nested(
+        {
+            "category_uid": 2,
+            "class_uid": 2004,
+            "activity_id": 1,
+            "type_uid": 200401,
+            "status_id": 1,
+            "severity_id": bisect_right(_SEVERITY_LEVELS, alert.level),
+            "time": round(alert.at.timestamp() * 1000),
+            "message": alert.text("rule.description"),
+            "metadata.version": "1.8.0",
+            "metadata.product": {"name": "Garrison", "version": version.GARRISON},
+            "metadata.log_name": alert.text("location"),
+            "finding_info.uid": alert.id,
+            "finding_info.title": alert.text("rule.description"),
+            "finding_info.types": texts_of(alert.fields, "rule.groups"),
+            "finding_info.analytic": {"type_id": 1, "uid": alert.text("rule.id")},
+            "finding_info.attacks": [
+                {"sub_technique" if "." in each else "technique": {"uid": each}} for each in techniques
+            ],
+            "resources": [{"type": "agent", "uid": alert.text("agent.id"), "name": alert.text("agent.name")}],
+            "evidences": [evidence] if evidence else [],
+            "raw_data": alert.text("full_log"),
+            "unmapped": orjson.Fragment(alert.line),
+        }
+    )
+
+
+def _endpoint(alert: OutgoingAlert, side: str) -> dict[str, Any]:
+    """Return address and port if they are valid, because receivers refuse an event with a wrong type."""
+    address, port = alert.text(f"data.{side}ip"), whole(alert.text(f"data.{side}port"))
+    if not address or "%" in address or not is_address(address):
+        return {}
+    return {"ip": address} if port is None or port > 65535 else {"ip": address, "port": port}
+
+
+def _nested(members: dict[str, Any]) -> dict[str, Any]:
+    """Return `{"a.b": 1}` as `{"a": {"b": 1}}`, without empty values."""
+    root: dict[str, Any] = {}
+    for path, value in members.items():
+        if value or value == 0:
+            *parents, name = path.split(".")
+            place = root
+            for parent in parents:
+                place = place.setdefault(parent, {})
+            place[name] = value
+    return root

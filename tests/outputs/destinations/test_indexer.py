@@ -1,0 +1,48 @@
+"""Faults of an indexer. `tests/outputs/java` has the tests with a real one."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.outputs.lab import OutputLab, alert, indexer_section
+from tests.outputs.peers import HttpReceiver, http_answer
+
+
+def items(*statuses: int) -> list[bytes]:
+    return http_answer(
+        200, b'{"items":[%b]}' % b",".join(b'{"create":{"status":%d}}' % each for each in statuses)
+    )
+
+
+@pytest.mark.parametrize(
+    ("answers", "delivered", "problem"),
+    [
+        ([http_answer(200, b"<html>Welcome</html>")], 0, "confirms 0 of 2"),
+        ([http_answer(200, b'{"errors":false}')], 0, "confirms 0 of 2"),
+        (
+            [http_answer(200, bytes(5 << 20)), items(409), http_answer(200, bytes(5 << 20))],
+            1,
+            "confirms 0 of 1",
+        ),
+        ([items(201)], 0, "confirms 1 of 2"),
+        ([items(201, 429), items(429)], 1, "status 429"),
+        ([http_answer(413), items(201), http_answer(429)], 1, "HTTP 429"),
+        ([http_answer(401, b'{"error":{"type":"t","reason":"not planted"}}')], 0, "(t: not *****)"),
+    ],
+)
+def test_only_confirmed_documents_count(
+    tmp_path: Path, answers: list[list[bytes]], delivered: int, problem: str
+) -> None:
+    login, no_templates = "<username>a</username><password>planted</password>", http_answer(403)
+    with (
+        HttpReceiver(no_templates, *answers) as peer,
+        OutputLab(tmp_path, indexer_section(peer.url, options=login)) as lab,
+    ):
+        status = lab.deliver(alert(1), alert(2))
+        assert (status.delivered, status.refused) == (delivered, 0) and problem in status.problem
+        lab.deliver()
+    (_, headers, first), (_, _, last) = peer.requests[1], peer.requests[-1]
+    assert headers["Authorization"] == "Basic YTpwbGFudGVk"
+    assert last.splitlines() == first.splitlines()[2 * delivered :]

@@ -1,0 +1,121 @@
+"""`<indexer>` against a real OpenSearch."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+
+from tests.outputs.java.servers import opensearch
+from tests.outputs.lab import OutputLab, alert, indexer_section
+from tests.support.ports import free_port
+
+
+@pytest.fixture(scope="module")
+def peer(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx.Client]:
+    with opensearch(tmp_path_factory.mktemp("opensearch"), free_port()) as client:
+        yield client
+
+
+def lab_of(root: Path, peer: httpx.Client, options: str = "") -> OutputLab:
+    return OutputLab(root, indexer_section(str(peer.base_url), options=options), timeout_s=200)
+
+
+def search(peer: httpx.Client, index: str, **request: Any) -> Any:
+    peer.post("/_refresh")
+    return peer.post(f"/{index}/_search", json=request).raise_for_status().json()
+
+
+def test_a_repeated_alert_is_stored_once_in_the_index_of_its_day(tmp_path: Path, peer: httpx.Client) -> None:
+    late = alert(
+        2, timestamp="2026-11-05T23:30:00.123-0500", data={"url": "日" * 20_000}, syscheck={"size_after": "?"}
+    )
+    for alerts in ([alert(1), late], []):
+        with lab_of(tmp_path, peer, "<start_at>beginning</start_at>") as lab:
+            status = lab.deliver(*alerts)
+            assert (status.delivered, status.problem) == (2, "")
+        shutil.rmtree(lab.home.output_state)
+    found = search(
+        peer,
+        "wazuh-alerts-*",
+        sort="timestamp",
+        query={"match": {"full_log": "invalid"}},
+        aggs={"a": {"terms": {"field": "agent.name"}}},
+    )
+    first, second = found["hits"]["hits"]
+    assert (first["_index"], second["_index"]) == (
+        "wazuh-alerts-4.x-2026.11.05",
+        "wazuh-alerts-4.x-2026.11.06",
+    )
+    assert second["_source"] == late | {"@timestamp": "2026-11-05T23:30:00.123000-05:00"}
+    assert found["aggregations"]["a"]["buckets"] == [{"key": "web", "doc_count": 2}]
+
+
+def test_a_document_that_does_not_fit_blocks_no_other(tmp_path: Path, peer: httpx.Client) -> None:
+    misfits = [
+        {"srcip": {"a": "b"}},
+        {"srcip.a": "b"},
+        {"": "b"},
+        {"a": ["b", {"c": "d"}]},
+        {"a" + ".a" * 30: "b"},
+    ]
+    with lab_of(tmp_path, peer, "<index_prefix>misfit-</index_prefix>") as lab:
+        status = lab.deliver(alert(1), *(alert(2, data=each) for each in misfits), alert(3))
+        assert status.delivered == 2, status
+        assert [each["alert"]["data"] for each in lab.dead_letters()] == misfits
+
+
+def test_alerts_wait_while_the_index_takes_none(tmp_path: Path, peer: httpx.Client) -> None:
+    index, shards, block = (
+        "/waiting-2026.11.05",
+        "cluster.max_shards_per_node",
+        "blocks.read_only_allow_delete",
+    )
+    with lab_of(tmp_path, peer, "<index_prefix>waiting-</index_prefix>") as lab:
+        peer.put("/other")
+        peer.put("/_cluster/settings", json={"transient": {shards: 1}})
+        assert "status 400, validation_exception" in lab.deliver(alert(1)).problem
+        peer.put("/_cluster/settings", json={"transient": {shards: None}})
+        lab.deliver()
+        peer.post(f"{index}/_close")
+        assert "status 400, index_closed_exception" in lab.deliver(alert(2)).problem
+        peer.post(f"{index}/_open")
+        peer.put(f"{index}/_settings", json={block: True})
+        assert "status 429" in lab.deliver(alert(3)).problem
+        peer.put(f"{index}/_settings", json={block: None})
+        peer.put(f"{index}/_settings", json={"default_pipeline": "missing"})
+        assert "pipeline with id" in lab.deliver().problem
+        peer.put(f"{index}/_settings", json={"default_pipeline": None})
+        assert lab.deliver().delivered == 3 and not lab.dead_letters()
+
+
+def test_the_next_host_takes_over_and_its_template_stays(tmp_path: Path, peer: httpx.Client) -> None:
+    peer.put("/_template/site", json={"index_patterns": ["site-*"]})
+    section = indexer_section(
+        f"http://127.0.0.1:{free_port()}", str(peer.base_url), options="<index_prefix>site-</index_prefix>"
+    )
+    with OutputLab(tmp_path, section) as lab:
+        assert (lab.deliver(alert(1)).delivered, lab.deliver().delivered) == (0, 1)
+    assert list(peer.get("/_template/*site*").json()) == ["site"]
+
+
+def test_a_composable_template_of_the_site_is_used(tmp_path: Path, peer: httpx.Client) -> None:
+    peer.put(
+        "/_index_template/stream", json={"index_patterns": ["stream-*"], "data_stream": {}}
+    ).raise_for_status()
+    with lab_of(tmp_path, peer, "<index_prefix>stream-</index_prefix>") as lab:
+        status = lab.deliver(alert(1))
+        assert (status.delivered, status.problem) == (1, "")
+
+
+@pytest.mark.parametrize(
+    ("schema", "term"), [("ecs", {"source.ip": "203.0.113.0/24"}), ("ocsf", {"time": "2026-11-05"})]
+)
+def test_other_schemas(tmp_path: Path, peer: httpx.Client, schema: str, term: dict[str, str]) -> None:
+    with lab_of(tmp_path, peer, f"<schema>{schema}</schema>") as lab:
+        assert not lab.deliver(alert(1)).problem
+    assert search(peer, f"garrison-{schema}-*", query={"term": term})["hits"]["total"]["value"] == 1
