@@ -15,7 +15,8 @@ from dataclasses import dataclass
 
 MAX_LEVEL = 16
 BOUNDS_S = (0.01, 0.02, 0.03, 0.04, 0.05, 0.075, 0.1, 0.15, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)
-"""Upper bounds of the delays; longer ones are counted in the last place of `AlertCounts.waits`."""
+"""Upper bounds of the delays; longer ones are counted in the last place of `AlertCounts.waits`. Fewer bounds
+make percentiles coarser; more add series to the metrics."""
 
 
 @dataclass(frozen=True, slots=True)

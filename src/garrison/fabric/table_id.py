@@ -15,11 +15,11 @@ from __future__ import annotations
 import json
 import re
 from dataclasses import dataclass, replace
-from typing import Any
 
 from garrison.fabric.link import Bucket, BucketEntry
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import EngineAway, KeyTaken, PeerError, Refused, WrongRevision
+from garrison.ground.questions import Document, decode
 
 MAX_REPLACED = 100
 """Halved: a node that was away for that many recoveries needs one of its own. Doubled: a slightly larger entry."""
@@ -63,12 +63,7 @@ def encode_table_id(table: TableId) -> bytes:
 
 def decode_table_id(text: bytes) -> TableId:
     """The id; empty for an object without one, `PeerError` for anything else."""
-    try:
-        values: Any = json.loads(text)
-    except (ValueError, RecursionError) as error:
-        raise PeerError("a table's id is not JSON") from error
-    if not isinstance(values, dict):
-        raise PeerError("a table's id is not an object")
+    values = decode(text, Document)
     found, replaced = values.get("table", ""), values.get("replaces", [])
     if not isinstance(replaced, list) or len(replaced) > MAX_REPLACED:
         raise PeerError("a table's id replaces too many")

@@ -5,11 +5,11 @@ bucket `terms`, key: the term's number, six digits, value {"node", "since", "how
 
 from __future__ import annotations
 
-import json
-from dataclasses import asdict, dataclass
-from typing import Literal, cast, get_args
+from dataclasses import dataclass
+from typing import Literal
 
 from garrison.fabric.link import ClusterLink
+from garrison.fabric.records import StoredName, decode_record, encode_record
 from garrison.ground.errors import KeyTaken, PeerError
 
 BUCKET = "terms"
@@ -27,10 +27,10 @@ class MasterTerm:
     """
 
     number: int
-    node: str
+    node: StoredName
     since: float
     how: How
-    former: str = ""
+    former: StoredName = ""
 
 
 async def note_term(link: ClusterLink, node: str, since: float, how: How, former: str) -> MasterTerm:
@@ -64,22 +64,11 @@ async def read_terms(link: ClusterLink) -> list[MasterTerm]:
 
 def encode_term(term: MasterTerm) -> bytes:
     """The entry's text. The number is its key."""
-    values = asdict(term)
-    del values["number"]
-    return json.dumps(values, separators=(",", ":")).encode()
+    return encode_record(term, key="number")
 
 
 def decode_term(key: str, text: bytes) -> MasterTerm:
     """The term; `PeerError` for anything else."""
-    try:
-        values = json.loads(text)
-    except (ValueError, RecursionError) as error:
-        raise PeerError("a term is not JSON") from error
-    if not isinstance(values, dict) or not key.isdigit():
-        raise PeerError("a term in another form")
-    node, since, how, former = (values.get(name) for name in ("node", "since", "how", "former"))
-    if not isinstance(node, str) or not isinstance(former, str) or len(node) + len(former) > 256:
-        raise PeerError("a term without its node")
-    if not isinstance(since, (int, float)) or how not in get_args(How):
-        raise PeerError("a term without its start")
-    return MasterTerm(number=int(key), node=node, since=since, how=cast(How, how), former=former)
+    if not (key.isascii() and key.isdigit()):
+        raise PeerError("a term without its number")
+    return decode_record(text, MasterTerm, number=int(key))

@@ -21,9 +21,11 @@ import json
 import re
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Annotated, Any
 
-from garrison.ground.errors import PeerError
+from msgspec import Meta
+
+from garrison.fabric.records import decode_record
 
 FOLDERS = {"etc/shared": "groups", "etc/rules": "rules", "etc/decoders": "decoders", "etc/lists": "lists"}
 """Folder below the home -> the kind of change that listeners receive."""
@@ -54,8 +56,8 @@ _GENERATED = re.compile(r"merged\.mg.*|.*\.(swp|swx|tmp|cdb)|.*~")
 class SharedItem:
     """One shared file as content: SHA-256 in hex and size in bytes."""
 
-    digest: str
-    size: int
+    digest: Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
+    size: Annotated[int, Meta(ge=0, le=MAX_FILE_BYTES)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,15 +177,7 @@ def common(local: Tree, truth: Tree) -> dict[str, SharedItem]:
 
 def decode_item(value: bytes) -> SharedItem:
     """The item of a manifest entry; `PeerError` for anything else."""
-    try:
-        fields: Any = json.loads(value)
-        item = SharedItem(digest=fields["digest"], size=fields["size"])
-    except (ValueError, KeyError, TypeError) as error:
-        raise PeerError("manifest entry is not an item") from error
-    digest_is_right = isinstance(item.digest, str) and re.fullmatch(r"[0-9a-f]{64}", item.digest)
-    if not digest_is_right or type(item.size) is not int or not 0 <= item.size <= MAX_FILE_BYTES:
-        raise PeerError("manifest entry out of range")
-    return item
+    return decode_record(value, SharedItem)
 
 
 def encode_base(tree: Tree, table: str = "") -> bytes:

@@ -11,13 +11,14 @@ or the manifest refers to it.
 from __future__ import annotations
 
 import json
-import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
+from garrison.fabric.records import StoredName
 from garrison.ground.errors import PeerError
-from garrison.shared.manifest import SharedItem, decode_item
+from garrison.ground.questions import Document, convert, decode
+from garrison.shared.manifest import SharedItem
 
 BUCKET = "versions"
 MAX_KEPT = 20
@@ -34,8 +35,8 @@ class ChangeStamp:
     """The author of a version, the node, and the time in seconds since 1970."""
 
     at: float = 0.0
-    who: str = ""
-    node: str = ""
+    who: StoredName = ""
+    node: StoredName = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -53,8 +54,7 @@ def encode_version(version: FileVersion) -> bytes:
 
 def decode_version(value: bytes) -> FileVersion:
     """The version of a manifest's entry; `PeerError` for anything else. The stamp is empty when the entry has none."""
-    item = decode_item(value)
-    return FileVersion(item=item, stamp=_stamp(json.loads(value)))
+    return _version(decode(value, Document))
 
 
 def encode_versions(versions: Iterable[FileVersion]) -> bytes:
@@ -64,26 +64,18 @@ def encode_versions(versions: Iterable[FileVersion]) -> bytes:
 
 def decode_versions(value: bytes) -> tuple[FileVersion, ...]:
     """The versions of an entry, the oldest first; `PeerError` for anything else."""
-    try:
-        found = json.loads(value)
-    except (ValueError, RecursionError) as error:
-        raise PeerError("versions are not JSON") from error
-    if not isinstance(found, list) or len(found) > 10 * MAX_KEPT:
+    found = decode(value, list[Document])
+    if len(found) > 10 * MAX_KEPT:
         raise PeerError("versions are not a short list")
-    return tuple(decode_version(json.dumps(each).encode()) for each in found)
+    return tuple(map(_version, found))
 
 
 def _values(version: FileVersion) -> dict[str, Any]:
     return {**asdict(version.item), **asdict(version.stamp)}
 
 
-def _stamp(values: Mapping[str, Any]) -> ChangeStamp:
-    at, who, node = values.get("at", 0.0), values.get("who", ""), values.get("node", "")
-    if type(at) not in (int, float) or not math.isfinite(at):
-        raise PeerError("a version without its time")
-    if not all(isinstance(each, str) and len(each) <= 128 for each in (who, node)):
-        raise PeerError("a version with a name of another type")
-    return ChangeStamp(at=float(at), who=who, node=node)
+def _version(values: Document) -> FileVersion:
+    return FileVersion(item=convert(values, SharedItem), stamp=convert(values, ChangeStamp))
 
 
 def with_former(kept: Sequence[FileVersion], former: FileVersion) -> tuple[FileVersion, ...]:

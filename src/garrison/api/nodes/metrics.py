@@ -21,7 +21,7 @@ from prometheus_client.core import HistogramMetricFamily
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 ANSWER_BOUNDS_S = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0)
-"""Upper bounds of the buckets in the histogram of answer times."""
+"""Upper bounds of the buckets of answer times. Fewer make percentiles coarser; more add series."""
 
 
 def one(name: str, about: str, value: float, kind: str = "gauge") -> Metric:

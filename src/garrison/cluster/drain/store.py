@@ -8,13 +8,13 @@ Each node keeps a copy of its own mark in a file. A drained node that starts wit
 from __future__ import annotations
 
 import asyncio
-import json
 import logging
 from collections.abc import Callable, Mapping
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from pathlib import Path
 
 from garrison.fabric.link import BucketEntry, CaughtUp, ClusterLink
+from garrison.fabric.records import decode_record, encode_record
 from garrison.ground.clock import Clock
 from garrison.ground.errors import PeerError, StoreError
 from garrison.ground.files import write_atomic
@@ -37,21 +37,12 @@ class DrainMark:
 
 def encode_mark(mark: DrainMark) -> bytes:
     """Return the value of the entry."""
-    return json.dumps(asdict(mark), separators=(",", ":")).encode()
+    return encode_record(mark)
 
 
 def decode_mark(text: bytes) -> DrainMark:
     """Return the mark; `PeerError` for anything else. Unknown members are ignored."""
-    try:
-        values = json.loads(text)
-    except (ValueError, RecursionError) as error:
-        raise PeerError("drain mark is not JSON") from error
-    if not isinstance(values, dict):
-        raise PeerError("drain mark is not an object")
-    at, forced = values.get("at"), values.get("forced", False)
-    if not isinstance(at, int | float) or isinstance(at, bool) or not isinstance(forced, bool):
-        raise PeerError("drain mark with a member of another type")
-    return DrainMark(at=float(at), forced=forced)
+    return decode_record(text, DrainMark)
 
 
 class DrainMarks:

@@ -6,13 +6,13 @@ bucket `journal`, key: microseconds since 1970 and a random end, so that keys so
 
 from __future__ import annotations
 
-import json
-import math
 from collections.abc import Iterable, Sequence
-from dataclasses import asdict, dataclass
-from typing import Literal, cast, get_args
+from dataclasses import dataclass
+from typing import Annotated, Literal
 
-from garrison.ground.errors import PeerError
+from msgspec import Meta
+
+from garrison.fabric.records import StoredName, decode_record, encode_record
 
 BUCKET = "journal"
 MAX_KEPT = 1_000
@@ -71,10 +71,10 @@ class JournalEntry:
     """One change. `at` is seconds since 1970 by the clock of `node`; `who` is the account that used a tool there."""
 
     at: float
-    who: str
-    node: str
+    who: StoredName
+    node: StoredName
     kind: Kind
-    about: str
+    about: Annotated[str, Meta(max_length=MAX_ABOUT)]
 
 
 def key_of(change: JournalEntry, end: bytes) -> str:
@@ -84,35 +84,12 @@ def key_of(change: JournalEntry, end: bytes) -> str:
 
 def encode_change(change: JournalEntry) -> bytes:
     """Return the entry as text."""
-    return json.dumps(asdict(change), separators=(",", ":")).encode()
+    return encode_record(change)
 
 
 def decode_change(text: bytes) -> JournalEntry:
     """Return the change; `PeerError` for anything else. Unknown members are ignored."""
-    try:
-        values = json.loads(text)
-    except (ValueError, RecursionError) as error:
-        raise PeerError("a change is not JSON") from error
-    if not isinstance(values, dict):
-        raise PeerError("a change is not an object")
-    at, kind = values.get("at"), values.get("kind")
-    if isinstance(at, bool) or not isinstance(at, int | float) or not math.isfinite(at):
-        raise PeerError("a change without its time")
-    if not isinstance(kind, str) or kind not in get_args(Kind):
-        raise PeerError("a change of another kind")
-    return JournalEntry(
-        at=float(at),
-        who=_text(values.get("who"), 128),
-        node=_text(values.get("node"), 128),
-        kind=cast(Kind, kind),
-        about=_text(values.get("about"), MAX_ABOUT),
-    )
-
-
-def _text(value: object, most: int) -> str:
-    if not isinstance(value, str) or len(value) > most:
-        raise PeerError("a change with a member of another type")
-    return value
+    return decode_record(text, JournalEntry)
 
 
 def surplus(keys: Iterable[str]) -> list[str]:

@@ -9,15 +9,16 @@ keeps its list and reports the difference.
 
 from __future__ import annotations
 
-import json
-import math
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass
-from typing import Protocol
+from dataclasses import dataclass
+from typing import Annotated, Protocol
+
+from msgspec import Meta
 
 from garrison.cluster import roles as membership
 from garrison.config.sections.checks import is_host
 from garrison.fabric.engine.conf import MAX_MEMBERS, replicas
+from garrison.fabric.records import Author, decode_record, encode_record
 from garrison.ground.errors import PeerError, Refused
 
 BUCKET, KEY = "members", "now"
@@ -34,41 +35,25 @@ class MemberList:
     1970)."""
 
     members: Addresses
-    former: tuple[Addresses, ...] = ()
-    who: str = ""
+    former: Annotated[tuple[Addresses, ...], Meta(max_length=MAX_FORMER)] = ()
+    who: Author = ""
     at: float = 0.0
 
 
 def encode_list(members: MemberList) -> bytes:
     """Return the value of the entry."""
-    return json.dumps(asdict(members), separators=(",", ":")).encode()
+    return encode_record(members)
 
 
 def decode_list(text: bytes) -> MemberList:
     """Return the list; `PeerError` for anything else. Unknown members are ignored."""
-    try:
-        values = json.loads(text)
-    except (ValueError, RecursionError) as error:
-        raise PeerError("the list of members is not JSON") from error
-    if not isinstance(values, dict):
-        raise PeerError("the list of members is not an object")
-    former, who, at = values.get("former", []), values.get("who", ""), values.get("at", 0.0)
-    if not isinstance(former, list) or len(former) > MAX_FORMER:
-        raise PeerError("the former lists of members are no list, or too many")
-    if not isinstance(who, str) or len(who) > 300:
-        raise PeerError("the list of members with a member of another type")
-    if isinstance(at, bool) or not isinstance(at, int | float) or not math.isfinite(at):
-        raise PeerError("the list of members without its time")
-    lists = tuple(_addresses(each) for each in former)
-    return MemberList(members=_addresses(values.get("members")), former=lists, who=who, at=float(at))
-
-
-def _addresses(values: object) -> Addresses:
-    if not isinstance(values, list) or not 1 <= len(values) <= MAX_MEMBERS or len(values) == 2:
-        raise PeerError("a list of members of another length")
-    if not all(isinstance(each, str) and is_host(each) for each in values) or len(set(values)) != len(values):
-        raise PeerError("a list of members that are no addresses")
-    return tuple(values)
+    found = decode_record(text, MemberList)
+    for addresses in (*found.former, found.members):
+        if not 1 <= len(addresses) <= MAX_MEMBERS or len(addresses) == 2:
+            raise PeerError("a list of members of another length")
+        if not all(map(is_host, addresses)) or len(set(addresses)) != len(addresses):
+            raise PeerError("a list of members that are no addresses")
+    return found
 
 
 def changed(

@@ -10,15 +10,14 @@ newest version only. The master stores a version in one step: it creates the nex
 from __future__ import annotations
 
 import difflib
-import json
-import math
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from typing import Annotated
 
 from msgspec import Meta
 
 from garrison.config.pushed import MAX_BYTES, PushedLayer, origin_of
+from garrison.fabric.records import Author, StoredName, decode_record, encode_record
 from garrison.ground.errors import PeerError
 from garrison.ground.questions import text_limit
 
@@ -57,11 +56,11 @@ class ConfigVersion:
 
     number: int
     text: str
-    who: str
+    who: Author
     at: float
-    message: str = ""
-    nodes: Mapping[str, str] = field(default_factory=dict)
-    back_to: int | None = None
+    message: Annotated[str, Meta(max_length=MAX_MESSAGE)] = ""
+    nodes: Annotated[Mapping[StoredName, str], Meta(max_length=MAX_NODES)] = field(default_factory=dict)
+    back_to: Annotated[int, Meta(ge=0, lt=10**9)] | None = None
 
 
 NOTHING = ConfigVersion(number=0, text="", who="", at=0.0)
@@ -130,49 +129,19 @@ def surplus(versions: Sequence[ConfigVersion]) -> list[ConfigVersion]:
 
 def encode_version(version: ConfigVersion) -> bytes:
     """Return the text of the entry; its key is the number."""
-    values = asdict(version)
-    del values["number"]
-    return json.dumps(values, separators=(",", ":")).encode()
+    return encode_record(version, key="number")
 
 
 def decode_version(key: str, text: bytes) -> ConfigVersion:
     """Return the version; `PeerError` for anything else. Unknown members are ignored."""
-    values = _object(text, "a version")
     if not key.isascii() or not key.isdigit() or len(key) > 9 or int(key) == 0:
         raise PeerError("a version without its number")
-    nodes, at, back_to = values.get("nodes", {}), values.get("at"), values.get("back_to")
-    if not isinstance(nodes, dict) or len(nodes) > MAX_NODES:
-        raise PeerError("a version with other nodes")
-    texts = {_text(name, 128): _text(each, MAX_BYTES) for name, each in nodes.items()}
-    if isinstance(at, bool) or not isinstance(at, int | float) or not math.isfinite(at):
-        raise PeerError("a version without its time")
-    if back_to is not None and (type(back_to) is not int or not 0 <= back_to < 10**9):
-        raise PeerError("a version that restores an unknown one")
-    return ConfigVersion(
-        number=int(key),
-        text=_text(values.get("text"), MAX_BYTES),
-        nodes=texts,
-        who=_text(values.get("who"), 300),
-        at=float(at),
-        message=_text(values.get("message", ""), MAX_MESSAGE),
-        back_to=back_to,
-    )
-
-
-def _object(text: bytes, what: str) -> dict[str, object]:
-    try:
-        values = json.loads(text)
-    except (ValueError, RecursionError) as error:
-        raise PeerError(f"{what} is not JSON") from error
-    if not isinstance(values, dict):
-        raise PeerError(f"{what} is not an object")
-    return values
-
-
-def _text(value: object, most: int) -> str:
-    if not isinstance(value, str) or len(value.encode("utf-8", "surrogatepass")) > most:
-        raise PeerError("a text of another type, or too long")
-    return value
+    found = decode_record(text, ConfigVersion, number=int(key))
+    if any(
+        len(each.encode("utf-8", "surrogatepass")) > MAX_BYTES for each in (found.text, *found.nodes.values())
+    ):
+        raise PeerError("a version with a text that is too long")
+    return found
 
 
 def difference(old: ConfigVersion, new: ConfigVersion) -> str:

@@ -12,7 +12,9 @@ import re
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass
 
+from garrison.fabric.records import StoredName, decode_record, encode_record
 from garrison.ground.errors import PeerError
+from garrison.ground.questions import decode
 
 MAX_ISSUED = 1000
 """Halved: large clusters cannot add workers. Doubled: the engine's configuration file is longer."""
@@ -30,7 +32,7 @@ class RestrictedNode:
     node: str
     role: str
     issued_at: float = 0.0
-    by: str = ""
+    by: StoredName = ""
 
 
 def user_of(identity: str) -> str:
@@ -45,25 +47,12 @@ def is_issuable_name(node: str) -> bool:
 
 def encode_issued(issued: RestrictedNode) -> bytes:
     """The entry's text. The id is its key."""
-    values = asdict(issued)
-    del values["id"]
-    return json.dumps(values, separators=(",", ":")).encode()
+    return encode_record(issued, key="id")
 
 
 def decode_issued(identity: str, text: bytes) -> RestrictedNode:
     """The identity; `PeerError` for anything else."""
-    try:
-        values = json.loads(text)
-    except (ValueError, RecursionError) as error:
-        raise PeerError("an identity's entry is not JSON") from error
-    if not isinstance(values, dict) or not _ID.fullmatch(identity):
-        raise PeerError("an identity's entry in another form")
-    node, role, by, at = (values.get(name) for name in ("node", "role", "by", "issued_at"))
-    if not isinstance(node, str) or not is_issuable_name(node) or role not in ("worker", "master"):
-        raise PeerError("an identity's entry without a node and its role")
-    if not isinstance(by, str) or len(by) > 128 or not isinstance(at, (int, float)):
-        raise PeerError("an identity's entry with members of another type")
-    return RestrictedNode(id=identity, node=node, role=role, issued_at=at, by=by)
+    return _checked(decode_record(text, RestrictedNode, id=identity))
 
 
 def encode_view(issued: Iterable[RestrictedNode]) -> bytes:
@@ -74,10 +63,12 @@ def encode_view(issued: Iterable[RestrictedNode]) -> bytes:
 
 def decode_view(text: bytes) -> tuple[RestrictedNode, ...]:
     """The identities of `encode_view`; `PeerError` when the text is damaged."""
-    try:
-        rows = json.loads(text)
-    except (ValueError, RecursionError) as error:
-        raise PeerError("the list of identities is not JSON") from error
-    if not isinstance(rows, list) or not all(isinstance(row, dict) for row in rows):
-        raise PeerError("the list of identities has another form")
-    return tuple(decode_issued(str(row.get("id")), json.dumps(row).encode()) for row in rows)
+    return tuple(map(_checked, decode(text, list[RestrictedNode])))
+
+
+def _checked(issued: RestrictedNode) -> RestrictedNode:
+    if not (
+        _ID.fullmatch(issued.id) and is_issuable_name(issued.node) and issued.role in ("worker", "master")
+    ):
+        raise PeerError("an identity's entry without an id, a node and its role")
+    return issued
