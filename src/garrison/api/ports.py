@@ -72,10 +72,6 @@ class Groups(Protocol):
         """File -> content, including the bundle (`merged.mg`) and `ar.conf`. Error 1710."""
         ...
 
-    def bundle_sum(self, groups: tuple[str, ...]) -> str | None:
-        """MD5 in hex of the bundle that agents in these groups receive; None when there is no bundle."""
-        ...
-
 
 class ClusterPort(Protocol):
     """The nodes of the cluster, queries to them, and commands that change them."""

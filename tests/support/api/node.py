@@ -92,9 +92,6 @@ class PlayedGroups:
             raise Refused("The group does not exist", 1710)
         return {**self.folders[group], "merged.mg": b"".join(self.folders[group].values())}
 
-    def bundle_sum(self, groups: tuple[str, ...]) -> str | None:
-        return "0" * 32
-
 
 @dataclass
 class PlayedCluster:

@@ -56,8 +56,6 @@ from garrison.search.cluster_serve import AlertSearch
 from garrison.search.stream_serve import AlertStream
 from garrison.shared.sync import SharedFiles
 
-log = logging.getLogger(__name__)
-
 SAMPLE_EVERY_S = 60.0
 """Half of it reads the status twice as often; twice as long counts more events in the next hour."""
 
@@ -141,10 +139,6 @@ class LocalGroups:
         self.group_exists = shared.group_exists
         self.contents_of = shared.group_store.contents_of
         self._shared = shared
-
-    def bundle_sum(self, groups: tuple[str, ...]) -> str | None:
-        bundle = self._shared.bundle(groups)
-        return bundle.md5 if bundle is not None else None
 
 
 class ApiPart:

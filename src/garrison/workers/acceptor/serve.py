@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import sys
 from functools import partial
 from pathlib import Path
 
@@ -16,11 +15,10 @@ import uvloop
 from garrison.channel.ports import AgentServerDependencies
 from garrison.channel.server import AgentServer
 from garrison.config.home import Home
-from garrison.ground.clock import SystemClock
 from garrison.ground.entropy import SystemEntropy
 from garrison.ground.errors import ConfigError, PeerError
 from garrison.ground.garbage import ConnectionWaves, freeze
-from garrison.ground.tasks import Stop, TaskSet, pause
+from garrison.ground.tasks import TaskSet, pause
 from garrison.pipeline.event_counts_store import FIRST_ACCEPTOR, EventCounts
 from garrison.workers import messages
 from garrison.workers.acceptor.hub_client import HubPorts
@@ -40,7 +38,7 @@ from garrison.workers.messages import (
     SendControl,
     Value,
 )
-from garrison.workers.process import begin_logs, begin_process, connect, hub_is_gone
+from garrison.workers.process import HubChild, begin_logs, begin_process
 
 FIGURES_EVERY_S = 0.5
 """Half of it sends twice as many messages; twice shows older figures in the status."""
@@ -52,13 +50,11 @@ restart."""
 log = logging.getLogger(__name__)
 
 
-class AcceptorProcess:
+class AcceptorProcess(HubChild[BeginAcceptor]):
     """One acceptor."""
 
     def __init__(self) -> None:
-        self._clock = SystemClock()
-        self._stop = Stop()
-        self._begin: asyncio.Future[BeginAcceptor] = asyncio.get_running_loop().create_future()
+        super().__init__()
         self._was_open = False
         self.link = ControlLink(messages.ToAcceptor, self._receive, self._answer, self._lost)
         self.outlet = EventSender()
@@ -193,24 +189,12 @@ class AcceptorProcess:
                 return LastCounters(server.last_pair(identity))
         raise PeerError("a question that acceptors do not know")
 
-    def _lost(self, why: str) -> None:
-        """Ends the process, because the hub is gone."""
-        if not self._stop.is_set():
-            hub_is_gone()
-        self._stop.set()
-        if not self._begin.done():
-            self._begin.cancel()
 
-
-async def _serve(control_fd: int, events_fd: int) -> None:
+async def _serve() -> None:
     acceptor = AcceptorProcess()
-    await connect(control_fd, events_fd, acceptor.link, acceptor.outlet)
-    try:
-        await acceptor.run()
-    except asyncio.CancelledError:
-        log.debug("The hub ended before its first message.")
+    await acceptor.serve(acceptor.outlet)
 
 
 if __name__ == "__main__":
     begin_process()
-    uvloop.run(_serve(int(sys.argv[1]), int(sys.argv[2])))
+    uvloop.run(_serve())

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import sys
 from functools import partial
 from pathlib import Path
 
@@ -16,7 +15,6 @@ import uvloop
 from garrison.alerts.plan import sink_plan
 from garrison.alerts.sink import AlertSink
 from garrison.config.home import Home
-from garrison.ground.clock import SystemClock
 from garrison.ground.errors import PeerError
 from garrison.ground.garbage import freeze
 from garrison.ground.tasks import Stop, TaskSet, keep_running, pause
@@ -41,7 +39,7 @@ from garrison.workers.messages import (
     ResponseOrdered,
     Value,
 )
-from garrison.workers.process import begin_logs, begin_process, connect, hub_is_gone
+from garrison.workers.process import HubChild, begin_logs, begin_process
 
 FIGURES_EVERY_S = 0.25
 """Half of it sends twice as many messages; twice keeps written events longer in the hub's memory."""
@@ -52,13 +50,11 @@ FINISH_WITHIN_S = 8.0
 log = logging.getLogger(__name__)
 
 
-class AnalyzerProcess:
+class AnalyzerProcess(HubChild[BeginAnalyzer]):
     """One analyzer."""
 
     def __init__(self) -> None:
-        self._clock = SystemClock()
-        self._stop = Stop()
-        self._begin: asyncio.Future[BeginAnalyzer] = asyncio.get_running_loop().create_future()
+        super().__init__()
         self._agents: dict[str, tuple[str | None, str | None]] = {}
         self.link = ControlLink(messages.ToAnalyzer, self._receive, self._answer, self._lost)
         self.inlet = EventReceiver(self._take, self._room)
@@ -220,24 +216,12 @@ class AnalyzerProcess:
                 return Reloaded(done)
         raise PeerError("a question that analyzers do not know")
 
-    def _lost(self, why: str) -> None:
-        """Ends the process after the remaining events are written, because the hub is gone."""
-        if not self._stop.is_set():
-            hub_is_gone()
-        self._stop.set()
-        if not self._begin.done():
-            self._begin.cancel()
 
-
-async def _serve(control_fd: int, events_fd: int) -> None:
+async def _serve() -> None:
     analyzer = AnalyzerProcess()
-    await connect(control_fd, events_fd, analyzer.link, analyzer.inlet)
-    try:
-        await analyzer.run()
-    except asyncio.CancelledError:
-        log.debug("The hub ended before its first message.")
+    await analyzer.serve(analyzer.inlet)
 
 
 if __name__ == "__main__":
     begin_process()
-    uvloop.run(_serve(int(sys.argv[1]), int(sys.argv[2])))
+    uvloop.run(_serve())
