@@ -17,7 +17,7 @@ ORDER = (
     ("analysis", "fabric", "agent", "console"),
     ("alerts", "registry", "shared", "sigma"),
     ("history",),
-    ("search", "channel", "enrollment"),
+    ("search", "rehearsal", "channel", "enrollment"),
     ("cluster", "outputs"),
     ("pipeline",),
     ("workers", "api"),

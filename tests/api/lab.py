@@ -125,5 +125,9 @@ def answer_plainly(node: ApiNode) -> None:
         "step_down": {},
         "rebalance": {},
         "journal": [],
+        "job_list": [],
+        "job_request_piece": {},
+        "job_start": Refused("no", 1000),
+        "job_show": Refused("no", 404),
         "config_history": [],
     }

@@ -73,6 +73,7 @@ OTHERS = {
     "requirement": "gdpr",
     "token": "9f31c0aa",
     "version": "2",
+    "job": "0" * 16,
     "digest": "a" * 64,
     "file": "etc/shared/blue/agent.conf",
     "agent_name": "web-1",
@@ -98,6 +99,8 @@ BODIES = {
     "kind": "rules",
     "text": "<group/>",
     "logs": ["x"],
+    "files": {"etc/rules/a.xml": "<group/>"},
+    "indicators": ["192.0.2.1"],
 }
 CHANGES = {
     "PUT /security/users/{user_id}": {"password": "Yet.Another.Passw0rd1"},

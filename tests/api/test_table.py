@@ -40,6 +40,7 @@ PATH_VALUES = {
     "rule_id": "100",
     "token": "9f31c0aa",
     "version": "2",
+    "job": "0" * 16,
     "digest": "a" * 64,
 }
 
@@ -143,6 +144,8 @@ _BODIES = {
     "kind": "rules",
     "text": "<group/>",
     "logs": ["x"],
+    "files": {"etc/rules/a.xml": "<group/>"},
+    "indicators": ["192.0.2.1"],
 }
 
 

@@ -25,9 +25,12 @@ from garrison.console.page_table import all_page_routes
 from garrison.fabric.terms import MasterTerm
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus, by_state
+from garrison.rehearsal.orders import RehearsalTask
+from garrison.rehearsal.status import failed, final_status
 from tests.api.lab import answer_plainly
 from tests.cluster.status.test_health import node, view
 from tests.console.pages.test_rules import CONFIG, lay_out
+from tests.rehearsal.past import order_of
 from tests.support.api.node import ApiNode
 from tests.support.clock import FakeClock
 from tests.support.console.pages import console
@@ -40,6 +43,7 @@ DRAINED = DrainProgress(state="draining", agents=7, moved=3, under_way=2, straye
 
 
 DIFFERENCE = "--- before\n+++ after\n@@ -1 +1 @@\n-<logall>no</logall>\n+<logall>yes</logall>\n"
+JOB = order_of(RehearsalTask(files={"etc/rules/old.xml": None})).header
 HELD = "etc/rules/local_rules.xml"
 
 
@@ -114,6 +118,8 @@ def furnish(lab: ApiNode, scene: Scene) -> None:
     lab.cluster.infos = [replace(lab.cluster.infos[0], name=name) for name in names]
     lab.cluster.name = names[0]
     lab.cluster.answers |= {
+        "job_list": [JOB],
+        "job_show": final_status(JOB, {each.name: failed("it is away") for each in scene.view.nodes}, {}, {}),
         "cluster_status": status_answer(seen, statuses, scene.agents, AT),
         "history": history_of(names, scene, by_state(statuses, scene.agents)),
         "failover": failover_of(names, scene),
@@ -163,6 +169,7 @@ NAMED: dict[str, Callable[[Scene], Sequence[str]]] = {
     "/agents/{id}/running": lambda scene: ["001"] if scene.agents else [],
     "/groups/{group}": lambda scene: ["default"],
     "/groups/{group}/files/{file}": lambda scene: ["default/files/agent.conf"],
+    "/rules/rehearsals/{job}": lambda scene: [JOB.id],
     "/rules/{id}": lambda scene: ["5710"],
     "/rules/files/{kind}/{name}": lambda scene: [
         "rules/local_rules.xml",

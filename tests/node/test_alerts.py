@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from garrison.demo.rehearsal import RULE, RULE_ID
 from tests.node.test_api import client_of
 from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import Cluster, cluster
@@ -90,6 +91,28 @@ def log_in_badly(port: int, user: str) -> None:
     line = f"<38>Dec 10 06:55:46 gate sshd[7]: Invalid user {user} from 203.0.113.9"
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.sendto(line.encode(), ("127.0.0.1", port))
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(600)
+def test_a_rule_is_rehearsed_on_the_events_of_all_nodes(three: tuple[Cluster, dict[str, int]]) -> None:
+    nodes, ports = three
+    api = client_of(nodes, "m1", first_password(nodes["m1"].home))
+    nodes.wait(lambda: len(api.get("/cluster/nodes")["data"]["affected_items"]) == 3, what="all nodes")
+    for port in ports.values():
+        log_in_badly(port, "moved")
+    nodes.wait(
+        lambda: len(api.get("/x/v1/alerts", text="user moved")["data"]["affected_items"]) == 3,
+        200,
+        "the events",
+    )
+    body = {"files": {"etc/rules/decoy.xml": RULE}, "max_alerts_per_day": 1}
+    job = api.post("/x/v1/rehearsals", json=body)["data"]["id"]
+    nodes.wait(lambda: api.get(f"/x/v1/jobs/{job}")["data"]["state"] != "running", 300, "the rehearsal")
+    shown = nodes.garrison("w2", "jobs", job, "--json")
+    status = json.loads(shown.stdout)
+    assert (shown.returncode, status["state"], status["over_limit"]) == (1, "done", [RULE_ID]), status
+    assert sum(status["result"]["rules"][0]["after"]) == 3
 
 
 @pytest.mark.slow

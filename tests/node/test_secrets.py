@@ -30,6 +30,7 @@ NAMES = {
     "requirement": "gdpr",
     "policy_id": "x",
     "version": "1",
+    "job": "0" * 16,
     "digest": "a" * 64,
     "user_id": "1",
     "role_id": "1",

@@ -39,6 +39,8 @@ def dependencies(link: Any, lease: Any = None, **parts: Any) -> Any:
 
 def filled(values: Any, kind: Any) -> Any:
     """The values as `kind`; required members that they lack are zero or empty."""
+    if type(values) is kind:
+        return convert(plain(values), kind)
     return convert(_filled(plain(values), inspect.type_info(kind)), kind)
 
 

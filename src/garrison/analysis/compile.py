@@ -78,6 +78,25 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
     )
 
 
+def compile_pair(first: Source, second: Source) -> tuple[Program, Program]:
+    """Return the programs of two versions of a ruleset. Raises `RuleError`.
+
+    With equal decoder files, both share `decoders` and `prefilter`. One can then use the events that the other decoded.
+    """
+    parsed, shares = ParsedFiles(), first.decoders == second.decoders
+    programs = []
+    for source in (first, second):
+        sets = tuple(file for file in source.rules if file.path.endswith(SET_SUFFIX))
+        parsed.sigma(sets, source.thresholds, filters=True)  # the next line then finds them with their index
+        programs.append(compile_program(source, filters=not shares, parsed=parsed))
+    one, other = programs
+    if shares:
+        other.decoders = one.decoders
+        one.prefilter = other.prefilter = _build_prefilter(one.decoders, (*one.rules, *other.rules))
+        index_tree((*one.roots, *other.roots))
+    return one, other
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PartialProgram:
     """The program of the usable files, and the paths of the files that were left out."""

@@ -164,6 +164,33 @@ class Event:
         self.replaced = 0
         self.refusal = None
 
+    def copy(self) -> Event:
+        """Return an equal event. Both share their dynamic fields, which only decoders change."""
+        copy = Event(
+            at=self.at,
+            queue=self.queue,
+            agent_id=self.agent_id,
+            location=self.location,
+            hostname=self.hostname,
+            full_log=self.full_log,
+            log=self.log,
+            size=self.size,
+            timestamp=self.timestamp,
+            program_name=self.program_name,
+            header_host=self.header_host,
+            decoder=self.decoder,
+            category=self.category,
+            static=self.static.copy(),
+            dynamic=self.dynamic,
+            by_name=self.by_name,
+            mark=self.mark,
+            extra=self.extra,
+            forwarded=self.forwarded,
+            is_first_seen=self.is_first_seen,
+        )
+        copy.replaced, copy.refusal = self.replaced, self.refusal
+        return copy
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MitreMark:

@@ -32,6 +32,25 @@ def explain_lines(verdict: Verdict, trace: Trace) -> list[str]:
     return [*_answer(verdict, trace), "", *_decoding(verdict, trace), "", *_rules(verdict, trace)]
 
 
+def explain_rule(verdict: Verdict, trace: Trace, rule_id: int) -> list[str]:
+    """Return the lines of `explain_lines` about the verdict and the decoder, and the reason if one rule did not match."""
+    tries = [each for each in trace.rules if each.rule.info.id == rule_id]
+    lines = [*_answer(verdict, trace), *_decoding(verdict, trace)]
+    if verdict.rule is not None and verdict.rule.id == rule_id:
+        return lines
+    if not tries:
+        return [
+            *lines,
+            f"Rule {rule_id} was not tried: another rule came first, its parent failed, or it is removed.",
+        ]
+    if tries[-1].refusal is None:
+        return [
+            *lines,
+            f"Rule {rule_id} matches too, but a rule below it answers, or its <ignore> time is running.",
+        ]
+    return [*lines, f"Rule {rule_id} does not match:", _refused_line(tries[-1])]
+
+
 def explain_values(verdict: Verdict, trace: Trace) -> dict[str, Any]:
     """Return the same explanation as values, for JSON and for other languages.
 

@@ -7,7 +7,7 @@ all numbers. -1 means that the prefilter says nothing.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -167,6 +167,14 @@ class RuleNode:
     rule: Rule
     children: list[RuleNode] = field(default_factory=list)
     child_indexes: dict[bytes | None, ChildIndex] = field(default_factory=dict)
+
+
+def rule_paths(roots: Iterable[RuleNode]) -> list[tuple[Rule, ...]]:
+    """Return the path to each position of the tree, parents first. A path holds the rules from the root down."""
+    found: list[tuple[RuleNode, tuple[Rule, ...]]] = [(root, (root.rule,)) for root in roots]
+    for node, path in found:  # the list grows while it is read
+        found += [(child, (*path, child.rule)) for child in node.children]
+    return [path for _, path in found]
 
 
 @dataclass(slots=True, kw_only=True)

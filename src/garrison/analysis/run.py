@@ -352,6 +352,12 @@ class Decoded:
         self.hits = hits
         self.is_cut_short = False
 
+    def copy(self) -> Decoded:
+        """Return a copy for a second analyzer, because rules mark events and fill their static fields."""
+        copy = Decoded(self.event.copy(), self.node, self.hits)
+        copy.is_cut_short = self.is_cut_short
+        return copy
+
 
 class RuleWalk:
     """The search of one event through the rule tree."""

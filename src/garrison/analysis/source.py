@@ -1,9 +1,9 @@
-"""The unparsed texts of a ruleset, in loading order. Values only."""
+"""The unparsed texts of a ruleset, in loading order. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from garrison.ground.errors import Fault
 
@@ -40,3 +40,23 @@ class Source:
     lists: Mapping[str, bytes] = field(default_factory=dict)
     thresholds: Thresholds = Thresholds()
     faults: tuple[Fault, ...] = ()
+
+
+def with_files(source: Source, files: Mapping[str, bytes | None]) -> Source:
+    """Return the ruleset with these contents of files, in loading order. None removes a file."""
+
+    def texts(kind: str, present: Mapping[str, bytes]) -> dict[str, bytes]:
+        changed = {path: content for path, content in files.items() if path.split("/")[1:2] == [kind]}
+        return {path: content for path, content in {**present, **changed}.items() if content is not None}
+
+    def ordered(kind: str, present: tuple[SourceFile, ...]) -> tuple[SourceFile, ...]:
+        found = texts(kind, {file.path: file.text for file in present})
+        paths = sorted(found, key=lambda path: path.rpartition("/")[2].encode("utf-8", "surrogateescape"))
+        return tuple(SourceFile(path=path, text=found[path]) for path in paths)
+
+    return replace(
+        source,
+        decoders=ordered("decoders", source.decoders),
+        rules=ordered("rules", source.rules),
+        lists=texts("lists", source.lists),
+    )

@@ -14,10 +14,12 @@ from dataclasses import dataclass, field
 from garrison.analysis.decoders.decode import Attempt, Decoding
 from garrison.analysis.event import Arrival, Event, Verdict
 from garrison.analysis.patterns.languages import Pattern
-from garrison.analysis.program import DecoderForest, DecoderNode, Program, Rule, RuleNode, Search
+from garrison.analysis.patterns.work_limit import WORK_LIMIT
+from garrison.analysis.program import DecoderForest, DecoderNode, Program, Rule, RuleNode, Search, rule_paths
 from garrison.analysis.rules import conditions
 from garrison.analysis.run import Analyzer, RuleWalk
 from garrison.analysis.state import State
+from garrison.analysis.window import EarlierEvents
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -92,11 +94,32 @@ class TracingAnalyzer(Analyzer):
         self._tracing = _TracedDecoding(program.decoders)
         self._decoding = self._tracing
         self._trace = Trace()
+        self._above: dict[int, set[Rule]] = {}
+        """For each rule id, the rules on its paths; `retrace` fills it."""
 
     def analyze_traced(self, arrival: Arrival) -> tuple[Verdict | None, Trace]:
         """Return the verdict and its trace."""
         self._trace = self._tracing.trace = Trace()
         return self.analyze(arrival), self._trace
+
+    def retrace(self, arrival: Arrival, verdict: Verdict, earlier: EarlierEvents) -> Trace:
+        """Return the trace of the newest verdict of another analyzer with this program, whose memory is `earlier`.
+
+        The memory is only read. A stateful condition counts as true if its rule is on the path to the verdict's rule.
+        """
+        if not self._above:
+            for path in rule_paths(self.program.roots):
+                self._above.setdefault(path[-1].info.id, set()).update(path)
+        trace = self._tracing.trace = Trace()
+        self.decode(arrival)
+        held = self._above.get(verdict.rule.id if verdict.rule else -1, set())
+        walk = _RetracedWalk(self, verdict.event, trace, held, earlier)
+        WORK_LIMIT.begin()
+        for root in self.program.roots:
+            if root.rule.category == verdict.event.category and walk.check(root) is not None:
+                break
+        WORK_LIMIT.end()
+        return trace
 
     def begin_walk(self, event: Event, node: DecoderNode | None, hits: set[int] | None) -> RuleWalk:
         return _TracedWalk(self, event, node, self._trace)
@@ -208,6 +231,29 @@ class _TracedWalk(RuleWalk):
         if rule.keeps_difference:
             return RuleRefusal(option="check_diff", line=line)
         return RuleRefusal(option="frequency", line=line) if rule.search is not None else None
+
+
+class _RetracedWalk(_TracedWalk):
+    __slots__ = ("_earlier", "_held")
+
+    def __init__(
+        self, analyzer: TracingAnalyzer, event: Event, trace: Trace, held: set[Rule], earlier: EarlierEvents
+    ) -> None:
+        super().__init__(analyzer, event, None, trace)
+        self._held = held
+        self._earlier = earlier
+
+    def holds_in_memory(self, rule: Rule) -> bool:
+        attempt = self._trace.rules[-1]
+        if rule in self._held:
+            attempt.refusal = None
+        return attempt.refusal is None
+
+    def _count(self, search: Search, rule: Rule) -> CounterState:
+        seen = needed = search.needed + 2
+        if rule not in self._held:
+            seen = self._earlier.count_correlated(search, rule.info.level, self._event) + 1
+        return CounterState(seen=seen, needed=needed, timeframe_s=search.timeframe_s)
 
 
 def debug_lines(trace: Trace) -> list[str]:

@@ -124,7 +124,7 @@ class EarlierEvents:
 
     def count_correlated(self, search: Search, level: int, event: Event) -> int:
         """Return how many earlier events `search` would count for `event`, without marking them."""
-        return sum(1 for _ in self._correlated(search, level, event))
+        return sum(each is not event for each in self._correlated(search, level, event))
 
     def _correlated(self, search: Search, level: int, event: Event) -> Iterator[Event]:
         """Yield the correlating events, newest first, up to one that a rule of this level has already counted."""

@@ -19,6 +19,7 @@ from garrison.api.nodes.cluster_routes import cluster_routes
 from garrison.api.nodes.node_routes import node_routes
 from garrison.api.ports import Api
 from garrison.api.ruleset.authoring_routes import authoring_routes
+from garrison.api.ruleset.job_views import job_routes
 from garrison.api.ruleset.routes import ruleset_routes
 from garrison.api.security import session_views
 from garrison.api.security.routes import security_routes
@@ -58,6 +59,7 @@ def _own_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
         ),
         *cluster_routes(),
         *authoring_routes(),
+        *job_routes(),
     ]
 
 

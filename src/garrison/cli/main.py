@@ -11,7 +11,7 @@ from garrison.cli.subcommand import Subcommand, SubcommandModule, add_subcommand
 from garrison.ground import version
 
 
-def _module(name: str) -> SubcommandModule:
+def _module(name: str) -> SubcommandModule:  # noqa: C901  one case for each command
     """Import and return the module of a subcommand."""
     match name:
         case "init":
@@ -42,6 +42,22 @@ def _module(name: str) -> SubcommandModule:
             from garrison.cli.sigma import command as sigma
 
             return sigma
+        case "rehearse":
+            from garrison.cli.rehearsal import rehearse
+
+            return rehearse
+        case "hunt":
+            from garrison.cli.rehearsal import hunt
+
+            return hunt
+        case "quiet":
+            from garrison.cli.rehearsal import quiet
+
+            return quiet
+        case "jobs":
+            from garrison.cli.rehearsal import jobs
+
+            return jobs
         case "balancer-config":
             from garrison.cli.setup import balancer_config
 
@@ -86,6 +102,10 @@ HELP = {
     "check-rules": "check a ruleset and print every error",
     "logtest": "test which decoder and rule match a log line",
     "sigma": "convert Sigma rules into rules for the managers",
+    "rehearse": "show the alerts that changed rules would have raised in the past",
+    "hunt": "search past events for a list of addresses, domains and hashes",
+    "quiet": "find silent agents, files and decoders, and rules that cannot fire",
+    "jobs": "list, show or stop rehearsals, hunts and checks for silence",
     "balancer-config": "print a load balancer configuration for nginx or HAProxy",
     "import-keys": "import the agents of a client.keys file",
     "cluster": "show and manage the cluster: status, configuration, members, maintenance",

@@ -17,6 +17,7 @@ from garrison.analysis.event import Arrival
 from garrison.analysis.load import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.demo.cluster_view import DemoClusterView
+from garrison.demo.rehearsal import rehearse
 from garrison.demo.sample import ssh_lines
 from garrison.demo.stage import DemoFailed, DemoStage
 from garrison.demo.three_candidates import ThreeCandidates
@@ -64,6 +65,8 @@ class Walkthrough:
         self.lose_a_worker()
         self.balance()
         self.candidates.play()
+        self.stage.step("A new rule is rehearsed on the events of this demonstration")
+        rehearse(self.stage, GARRISON, self.home("master"), self.view.archived("agent-100"))
         self.stage.end_step()
 
     # -- the steps ----------------------------------------------------------------------------------------------------

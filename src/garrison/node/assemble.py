@@ -58,6 +58,7 @@ from garrison.node.config_load import ConfigReload, read_ruleset
 from garrison.node.duties import SupervisedParts
 from garrison.node.engine_connection import make_engine, make_link
 from garrison.node.group_faults_collect import GroupFaults
+from garrison.node.jobs import make_jobs
 from garrison.node.parts import LazyPart, build_all
 from garrison.node.status import NodeStatus
 from garrison.outputs.serve import OutputSet
@@ -67,6 +68,7 @@ from garrison.pipeline.logtest_server import LogTestServer
 from garrison.pipeline.response_serve import Responding, table_of
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
+from garrison.rehearsal.jobs_serve import NodeJobs
 from garrison.search.cluster_serve import AlertSearch
 from garrison.search.stream_serve import AlertStream
 from garrison.shared.sync import SharedFiles
@@ -209,6 +211,7 @@ class Node:
     journal: LazyPart[JournalCommands] = LazyPart(
         lambda node: JournalCommands(node.command_deps, Journal(node.link, node.entropy), node.clock)
     )
+    jobs: LazyPart[NodeJobs] = LazyPart(make_jobs)
     backup: LazyPart[BackupCommands] = LazyPart(
         lambda node: BackupCommands(node.command_deps, node.clock, may_write=not node.is_restricted)
     )

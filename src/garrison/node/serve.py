@@ -189,6 +189,7 @@ async def _start_services(node: Node, level: _Level, clock: Clock) -> list[async
         "old agents": node.old_agents.run,
         "refused configuration": node.pushed.retry,
         "load": node.load.run,
+        "jobs": node.jobs.run,
         "drain": node.draining.run,
         "balance": node.balancer.run,
         "leading members": node.membership.lead,

@@ -1,0 +1,138 @@
+"""Our own operations on rehearsals, hunts and checks for silence. See docs/rehearsal.md."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from garrison.api.alerts.filter import MOMENT, moment_of
+from garrison.api.http import envelope, formats
+from garrison.api.http.errors import failure
+from garrison.api.http.parameters import BodyMember, Parameter
+from garrison.api.http.routes import Body, Call, Route, route
+from garrison.api.ports import Api
+from garrison.ground.errors import Refused, RuleError
+from garrison.ground.questions import A, Question, plain
+from garrison.rehearsal.indicators import read_indicators
+from garrison.rehearsal.orders import MAX_INDICATORS, HuntTask, JobRequest, JobTask, QuietTask, RehearsalTask
+from garrison.rehearsal.period import ReplayPeriod
+from garrison.rehearsal.questions import UNKNOWN_JOB, ListJobs, SendRequestPiece, ShowJob, StartJob, pieces_of
+
+JOB = Parameter(name="job", form=formats.form("job", r"[0-9a-f]{16}", 16), required=True)
+PERIOD = (BodyMember(name="since", form=MOMENT, most=40), BodyMember(name="until", form=MOMENT, most=40))
+GROUP = BodyMember(name="group", form=formats.GROUP, most=255)
+REHEARSAL = (
+    BodyMember(name="files", kind="object", required=True),
+    BodyMember(name="max_alerts_per_day", kind="integer", most=1 << 48),
+)
+INDICATORS = BodyMember(
+    name="indicators", kind="strings", required=True, most=1024, most_items=MAX_INDICATORS
+)
+
+
+def job_routes() -> list[Route]:
+    """The operations that start a job, and those on all kinds of jobs."""
+    read = "agent:read rules:read"
+    return [
+        route(
+            "POST /x/v1/rehearsals",
+            f"{read} logtest:run",
+            "run changed rules on past events",
+            partial(_start, _rehearsal, "7d"),
+            body=Body(members=(*REHEARSAL, *PERIOD, GROUP)),
+        ),
+        route(
+            "POST /x/v1/hunts",
+            read,
+            "search past events for indicators",
+            partial(_start, _hunt, "90d"),
+            body=Body(members=(INDICATORS, *PERIOD, GROUP)),
+        ),
+        route(
+            "POST /x/v1/silence-checks",
+            read,
+            "find silent sources, decoders and rules",
+            partial(_start, lambda _: QuietTask(), "30d"),
+            body=Body(members=PERIOD, required=False),
+        ),
+        route("GET /x/v1/jobs", read, "rehearsals, hunts and checks for silence", _list),
+        route(
+            "GET /x/v1/jobs/{job}",
+            read,
+            "progress and result of a job",
+            _show,
+            path=[JOB],
+        ),
+        route("PUT /x/v1/jobs/{job}/stop", read, "stop a job", _stop, path=[JOB]),
+    ]
+
+
+def _rehearsal(call: Call) -> RehearsalTask:
+    call.rights.demand("logtest:run")
+    files = call.body["files"]
+    if not all(text is None or isinstance(text, str) for text in files.values()):
+        raise ValueError("files: each path needs the file's text, or null to remove the file")
+    task = RehearsalTask(
+        files={
+            path: None if text is None else text.encode("utf-8", "surrogateescape")
+            for path, text in files.items()
+        }
+    )
+    for path in task.files:
+        call.rights.demand_somewhere(f"{path.split('/')[1]}:update")
+    return task
+
+
+def _hunt(call: Call) -> HuntTask:
+    return HuntTask(indicators=read_indicators("\n".join(call.body["indicators"]), "indicators"))
+
+
+async def _start(make_task: Callable[[Call], JobTask], since: str, call: Call, api: Api) -> dict[str, Any]:
+    _demand_all(call)
+    body = call.body
+    try:
+        until = min(call.at.timestamp(), moment_of(body.get("until", ""), "until", call.at))
+        request = JobRequest(
+            task=await api.thread_pool(lambda: make_task(call)),
+            period=ReplayPeriod(since=moment_of(body.get("since", since), "since", call.at), until=until),
+            group=body.get("group", ""),
+            max_alerts_per_day=body.get("max_alerts_per_day"),
+        )
+        pieces = await api.thread_pool(lambda: pieces_of(request))
+    except (ValueError, RuleError, Refused) as error:
+        raise failure(1307, str(error).partition("\n")[0]) from error
+    for piece in pieces:
+        await _ask(call, api, SendRequestPiece(piece))
+    return envelope.data_result(plain(await _ask(call, api, StartJob(pieces[0].upload))))
+
+
+async def _list(call: Call, api: Api) -> dict[str, Any]:
+    return envelope.data_result({"jobs": plain(await _ask(call, api, ListJobs()))})
+
+
+async def _show(call: Call, api: Api, *, stop: bool = False) -> dict[str, Any]:
+    return envelope.data_result(plain(await _ask(call, api, ShowJob(call["job"], stop))))
+
+
+async def _stop(call: Call, api: Api) -> dict[str, Any]:
+    """Stop a job. Only a caller who may change rules may stop the job of somebody else."""
+    jobs = await _ask(call, api, ListJobs())
+    if any(each.id == call["job"] and each.started_by != call.who for each in jobs):
+        call.rights.demand_somewhere("rules:update")
+    return await _show(call, api, stop=True)
+
+
+def _demand_all(call: Call) -> None:
+    """Error 4000 unless the caller may read all agents and rules, because a report may show any of them."""
+    for action, kind in (("agent:read", "agent:id"), ("rules:read", "rule:file")):
+        if not call.rights.allows_all(action, kind):
+            raise failure(4000, f"jobs over the history need {action} without a restriction")
+
+
+async def _ask(call: Call, api: Api, question: Question[A]) -> A:
+    _demand_all(call)
+    try:
+        return await api.cluster.do(question, call.who)
+    except Refused as error:
+        raise failure(1307, error.message, status=404 if error.code == UNKNOWN_JOB else 400) from error

@@ -1,0 +1,44 @@
+"""`garrison hunt`: searches the history of all nodes for a list of addresses, domains and hashes."""
+
+from __future__ import annotations
+
+import argparse
+import codecs
+import sys
+from contextlib import nullcontext
+from pathlib import Path
+
+from garrison.cli.rehearsal.job_client import add_job_options, add_samples_option, read_period, run_job
+from garrison.cluster.control.client import find_home
+from garrison.ground.errors import StoreError
+from garrison.rehearsal.indicators import read_indicators
+from garrison.rehearsal.orders import HuntTask, JobRequest
+from garrison.rehearsal.questions import MAX_ORDER_BYTES
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the options of `garrison hunt`."""
+    parser.add_argument(
+        "file", help="one address, network, domain or hash on each line; - for standard input"
+    )
+    parser.add_argument("--agents", default="", metavar="GROUP", help="only events of this group's agents")
+    add_samples_option(parser)
+    add_job_options(parser, "90d")
+
+
+def run(options: argparse.Namespace) -> int:
+    """Print the sightings; return 1 if there is one, and 2 without a complete result."""
+
+    def request() -> JobRequest:
+        task = HuntTask(indicators=read_indicators(_read(options.file), options.file))
+        return JobRequest(task=task, period=read_period(options.since, options.until), group=options.agents)
+
+    return run_job(find_home(options.home), request, as_json=options.json, samples=options.samples)
+
+
+def _read(name: str) -> str:
+    with nullcontext(sys.stdin.buffer) if name == "-" else Path(name).open("rb") as file:
+        data = file.read(MAX_ORDER_BYTES + 1)
+    if len(data) > MAX_ORDER_BYTES:
+        raise StoreError(name, f"has more than {MAX_ORDER_BYTES:,} bytes")
+    return data.decode("utf-16" if data.startswith(codecs.BOM_UTF16_LE) else "utf-8-sig", "replace")

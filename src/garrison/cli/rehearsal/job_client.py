@@ -1,0 +1,126 @@
+"""Starts a job through the control socket, shows its progress, and prints its report.
+
+Exit status: 0 for no finding, 1 for a finding, 2 if the job cannot tell because it failed or lacks events.
+"""
+
+from __future__ import annotations
+
+import argparse
+import re
+import signal
+import sys
+import time
+from collections.abc import Callable
+from datetime import UTC, datetime
+from pathlib import Path
+
+from garrison.cli.rehearsal.report_text import status_lines
+from garrison.cluster.control.client import add_home_option, ask, print_json
+from garrison.ground.errors import GarrisonError
+from garrison.rehearsal.hunt import HuntResult
+from garrison.rehearsal.orders import JobRequest
+from garrison.rehearsal.period import DAY_S, MAX_SAMPLES, ReplayPeriod
+from garrison.rehearsal.questions import JobStatus, SendRequestPiece, ShowJob, StartJob, pieces_of
+from garrison.rehearsal.silence import SilenceResult
+
+NO_FINDING, FINDING, NO_ANSWER = 0, 1, 2
+ASK_EVERY_S = 0.3
+"""Halved: all nodes get twice as many questions; doubled: short jobs seem slower."""
+LINE_EVERY_S = 10.0
+"""Progress without a terminal. Halved: the logs of pipelines grow; doubled: a job seems to hang."""
+ANSWER_WITHIN_S = 120.0
+"""Halved: large orders and reports fail on slow links; doubled: the tool waits longer for a stuck node."""
+SAMPLES = 2
+"""Printed samples of each change, unless `--samples` says otherwise."""
+
+_UNITS_S = {"s": 1, "m": 60, "h": 3_600, "d": DAY_S, "w": 7 * DAY_S}
+
+
+def add_job_options(parser: argparse.ArgumentParser, since: str) -> None:
+    """Add the options for the period and the output."""
+    parser.add_argument(
+        "--since", default=since, metavar="TIME", help=f"how long ago, or an ISO time (default: {since})"
+    )
+    parser.add_argument("--until", default="0s", metavar="TIME", help="the same for the end (default: now)")
+    parser.add_argument("--json", action="store_true", help="print JSON")
+    add_home_option(parser)
+
+
+def add_samples_option(parser: argparse.ArgumentParser) -> None:
+    """Add `--samples`."""
+    about = f"events to print for each finding, 0 to {MAX_SAMPLES} (default: {SAMPLES})"
+    parser.add_argument(
+        "--samples", type=int, choices=range(MAX_SAMPLES + 1), default=SAMPLES, metavar="N", help=about
+    )
+
+
+def read_period(since: str, until: str = "0s") -> ReplayPeriod:
+    """Return the period between two texts such as `7d` or `2026-03-01T08:00Z`. Raises `ValueError`."""
+    now = time.time()
+    return ReplayPeriod(since=_moment(since, now), until=min(now, _moment(until, now)))
+
+
+def _moment(text: str, now: float) -> float:
+    if re.fullmatch(r"[0-9]{1,9}[smhdw]", text):
+        return now - int(text[:-1]) * _UNITS_S[text[-1]]
+    try:
+        found = datetime.fromisoformat(text)
+    except ValueError:
+        raise ValueError(f"'{text}' is not a time; write 12h, 7d or 2026-03-01T08:00Z") from None
+    return (found if found.tzinfo else found.replace(tzinfo=UTC)).timestamp()
+
+
+def run_job(
+    home: Path, make_request: Callable[[], JobRequest], *, as_json: bool = False, samples: int = SAMPLES
+) -> int:
+    """Run a job to its end and print the report or the error; return the exit status."""
+    try:
+        pieces = pieces_of(make_request())
+        for piece in pieces:
+            ask(home, SendRequestPiece(piece))
+        job = ask(home, StartJob(pieces[0].upload), timeout_s=ANSWER_WITHIN_S)
+        print(f"Job {job.id} runs on {', '.join(job.nodes)}. Ctrl+C stops it.", file=sys.stderr)
+        return print_status(follow(home, job.id), as_json=as_json, samples=samples)
+    except (GarrisonError, OSError, ValueError) as error:
+        print(f"ERROR: {error}", file=sys.stderr)
+        return NO_ANSWER
+
+
+def follow(home: Path, job: str, *, stop: bool = False) -> JobStatus:
+    """Return the job's last status, and show the progress until then. A first signal stops the job, a second the tool."""
+
+    def interrupt(number: int, _: object) -> None:
+        nonlocal stop
+        stop = True
+        signal.signal(number, signal.SIG_DFL)
+
+    former = {number: signal.signal(number, interrupt) for number in (signal.SIGINT, signal.SIGTERM)}
+    is_terminal, shown_at = sys.stderr.isatty(), time.monotonic()
+    try:
+        while (status := ask(home, ShowJob(job, stop), timeout_s=ANSWER_WITHIN_S)).state == "running":
+            if is_terminal or time.monotonic() - shown_at >= LINE_EVERY_S:
+                shown_at, percent = time.monotonic(), 100 * status.events // max(status.total, 1)
+                line = f"{percent:3} %  {status.events:,} of {status.total:,} events"
+                print(line, end="\r" if is_terminal else "\n", file=sys.stderr)
+            time.sleep(ASK_EVERY_S)
+        return status
+    finally:
+        print(end="\r\x1b[K" if is_terminal else "", file=sys.stderr, flush=True)
+        for number, action in former.items():
+            signal.signal(number, action)
+
+
+def print_status(status: JobStatus, *, as_json: bool, samples: int) -> int:
+    """Print the report; return the exit status."""
+    if as_json:
+        print_json(status)
+    else:
+        print("\n".join(status_lines(status, samples)))
+    result = status.result
+    if status.over_limit or (isinstance(result, HuntResult) and result.sightings):
+        return FINDING
+    if status.state != "done" or result is None:
+        return NO_ANSWER  # also with silent sources, because a missing node may have their events
+    return (
+        FINDING if isinstance(result, SilenceResult) and (result.sources or result.decoders) else NO_FINDING
+    )

@@ -1,0 +1,42 @@
+"""`garrison jobs`: lists rehearsals, hunts and checks for silence, and shows or stops one of them."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+
+from garrison.cli.cluster.tables import table
+from garrison.cli.rehearsal.job_client import NO_ANSWER, add_samples_option, follow, print_status
+from garrison.cli.time_text import utc_text
+from garrison.cluster.control.client import add_home_option, ask, find_home, print_json
+from garrison.ground.errors import GarrisonError
+from garrison.rehearsal.questions import ListJobs
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the options of `garrison jobs`."""
+    one = parser.add_mutually_exclusive_group()
+    one.add_argument("job", nargs="?", metavar="JOB", help="wait for this job and print its report")
+    one.add_argument("--stop", metavar="JOB", help="stop this job and print its report so far")
+    parser.add_argument("--json", action="store_true", help="print JSON")
+    add_samples_option(parser)
+    add_home_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Print the list and return 0, or print one job and return the status of the command that started it."""
+    home = find_home(options.home)
+    try:
+        if job := options.job or options.stop:
+            status = follow(home, job, stop=bool(options.stop))
+            return print_status(status, as_json=options.json, samples=options.samples)
+        jobs = ask(home, ListJobs())
+    except GarrisonError as error:
+        print(f"ERROR: {error}", file=sys.stderr)
+        return NO_ANSWER
+    if options.json:
+        print_json(jobs)
+    else:
+        rows = ([each.id, each.kind, utc_text(each.started_at), each.started_by, each.about] for each in jobs)
+        print(table(["job", "kind", "started", "by", "about"], rows))
+    return 0

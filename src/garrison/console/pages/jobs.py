@@ -1,0 +1,77 @@
+"""Rehearsals of unsaved rule files, and the check for silence. Both are jobs that run on all nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from garrison.console.page import Page, PageRoute, Redirect, page_route
+from garrison.console.ports import ApiFault
+from garrison.console.texts.drafts import draft_of_form
+from garrison.console.visit import Visit, path_part
+
+JOBS = "/x/v1/jobs"
+ROWS = 200
+"""Rows of each table. Halved: more results need the command line; doubled: a page with samples has megabytes."""
+
+
+def routes() -> list[PageRoute]:
+    """Return the routes. They must precede `/rules/{id}`."""
+    return [
+        page_route("POST /rules/files/{kind}/{name}/rehearse", rehearse),
+        page_route("GET /rules/rehearsals", rehearsals),
+        page_route("GET /rules/rehearsals/{job}", rehearsal),
+        page_route("GET /quiet", quiet),
+        page_route("POST /quiet", check_silence),
+        page_route("POST /jobs/{job}/stop", stop),
+    ]
+
+
+async def rehearse(visit: Visit) -> Redirect:
+    """Start a rehearsal with the editor's text."""
+    folder = visit.query["folder"] or f"etc/{visit.parts['kind']}"
+    files = {f"{folder}/{visit.parts['name']}": draft_of_form(visit.form).text}
+    choices = {name: visit.form[name] for name in ("since", "group") if visit.form[name]}
+    answer = await visit.do("POST", "/x/v1/rehearsals", {"files": files, **choices})
+    return Redirect(f"/rules/rehearsals/{answer['data']['id']}")
+
+
+async def rehearsals(visit: Visit) -> Page:
+    """List the rehearsals that the node keeps."""
+    jobs = [each for each in (await visit.get(JOBS))["jobs"] if each["kind"] == "rehearsal"]
+    return Page("jobs/rehearsals.html", {"jobs": jobs})
+
+
+async def rehearsal(visit: Visit) -> Page:
+    """Show the progress of a rehearsal, and then its result."""
+    status = await visit.get(f"{JOBS}/{path_part(visit.parts['job'])}", wait_for_complete=True)
+    if status["job"]["kind"] != "rehearsal":
+        raise ApiFault(404, "this job is not a rehearsal")
+    return Page("jobs/rehearsal.html", {"status": status, "rows": ROWS, "bars": bars})
+
+
+def bars(days: Sequence[int], top: int, side: int) -> str:
+    """Return an SVG path with one bar a day, on the left (0) or right (1) side. A day is 10 wide; `top` is 20 high."""
+    return "".join(
+        f"M{10 * day + 4 * side + 1},20v-{max(1, 20 * count / top):.1f}h4V20z"
+        for day, count in enumerate(days)
+        if count
+    )
+
+
+async def quiet(visit: Visit) -> Page:
+    """Show the newest check for silence."""
+    newest = next((each for each in (await visit.get(JOBS))["jobs"] if each["kind"] == "quiet"), None)
+    status = newest and await visit.get(f"{JOBS}/{newest['id']}", wait_for_complete=True)
+    return Page("jobs/quiet.html", {"status": status, "rows": ROWS})
+
+
+async def check_silence(visit: Visit) -> Redirect:
+    """Start a check for silence."""
+    await visit.do("POST", "/x/v1/silence-checks", {"since": visit.form["since"] or "30d"})
+    return Redirect("/quiet")
+
+
+async def stop(visit: Visit) -> Redirect:
+    """Stop a job on all nodes, and return to its page."""
+    job = (await visit.do("PUT", f"{JOBS}/{path_part(visit.parts['job'])}/stop"))["data"]["job"]
+    return Redirect("/quiet" if job["kind"] == "quiet" else f"/rules/rehearsals/{job['id']}")

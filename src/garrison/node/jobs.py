@@ -1,0 +1,39 @@
+"""Connects rehearsals, hunts and checks for silence to the node."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from garrison.node.config_load import read_ruleset
+from garrison.rehearsal.cluster_serve import ClusterJobs
+from garrison.rehearsal.jobs_serve import NodeJobs
+from garrison.rehearsal.orders import JobOrder, ProcessOrder
+
+if TYPE_CHECKING:
+    from garrison.node.assemble import Node
+
+
+def make_jobs(node: Node) -> NodeJobs:
+    """Return the node's jobs, and answer all questions about jobs from now on."""
+
+    def prepare(order: JobOrder) -> ProcessOrder:
+        return ProcessOrder(
+            order=order,
+            ruleset=read_ruleset(node.home),
+            logs=str(node.home.logs),
+            host_name=node.host_name,
+            memory_size=node.config.global_.memory_size,
+        )
+
+    def nodes() -> list[str]:
+        names = {each.name for each in node.presence.nodes()} | {
+            each.name for each in node.known_nodes.absent()
+        }
+        return [node.node_name, *sorted(names - {node.node_name})]
+
+    jobs = NodeJobs(prepare, node.clock)
+    cluster = ClusterJobs(
+        jobs, node.dispatcher, node.clock, node.entropy, nodes=nodes, agents=node.registry.agents
+    )
+    node.dispatcher.add(jobs, cluster)
+    return jobs
