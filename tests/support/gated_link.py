@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Mapping
-from typing import Any, TypeVar
+from collections.abc import AsyncIterator
 
 from garrison.fabric.gateway import message as messages
 from garrison.fabric.gateway.client import GatewayBucket
 from garrison.fabric.gateway.server import Gateway
 from garrison.fabric.link import Answer, Bucket
+from garrison.ground.questions import TABLE, A, Question, answer_type, encode
 from garrison.ground.tasks import Stop, pause
 from tests.support.memory_fabric import Hub
-
-T = TypeVar("T")
 
 
 class GatedLink:
@@ -30,24 +28,15 @@ class GatedLink:
     async def bucket(self, name: str, *, ttl_s: float | None = None) -> Bucket:
         return GatewayBucket(self, name)  # type: ignore[arg-type]
 
-    async def ask(
-        self,
-        command: str,
-        question: Mapping[str, Any],
-        read: Callable[[dict[str, Any]], T],
-        *,
-        gateway: str = "",
-        within_s: float = 10.0,
-    ) -> T:
-        answer = await self._gateway.answer(self.node_name, command, messages.encode(question))
-        return read(messages.decode_answer(answer))
+    async def ask(self, question: Question[A], gateway: str = "") -> A:
+        answer = await self._gateway.answer(self.node_name, TABLE[type(question)].name, encode(question))
+        return messages.decode_answer(answer, answer_type(question))
 
     async def publish(self, subject: str, data: bytes) -> None:
-        await self.ask("publish", {"subject": subject, "data": data}, lambda answer: None)
+        await self.ask(messages.PublishData(subject, data))
 
     async def call(self, node: str, command: str, data: bytes, timeout_s: float) -> bytes:
-        question = {"node": node, "command": command, "data": data, "within_s": timeout_s}
-        return await self.ask("call", question, lambda answer: messages.bytes_of(answer, "data"))
+        return (await self.ask(messages.RelayCall(node, command, data, timeout_s))).data
 
     def subscribe(self, subject: str, stop: Stop) -> AsyncIterator[tuple[str, bytes]]:
         return self._plain.subscribe(subject, stop)

@@ -15,6 +15,7 @@ from garrison.fabric.gateway import rights
 from garrison.fabric.gateway.server import Gateway
 from garrison.fabric.link import BucketEntry
 from garrison.ground.errors import Refused
+from garrison.ground.questions import Document, encode
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.memory_fabric import Hub
 from tests.support.played import played
@@ -67,7 +68,7 @@ def gate_of(hub: Hub) -> Gateway:
 
 
 async def asked(gateway: Gateway, what: str, **question: object) -> dict[str, object]:
-    return messages.decode_answer(await gateway.answer("w1", what, messages.encode(question)))
+    return messages.decode_answer(await gateway.answer("w1", what, encode(question)), Document)
 
 
 @played
@@ -135,5 +136,5 @@ async def test_a_question_of_no_known_kind_is_refused_and_counted() -> None:
             await asked(gateway, command)
     for data in (b"", b"[]", b"[" * 5000, b"\xff", b'{"bucket": {"$type": "os.system"}}'):
         with pytest.raises(Refused):
-            messages.decode_answer(await gateway.answer("w1", "get", data))
+            messages.decode_answer(await gateway.answer("w1", "get", data), Document)
     assert gateway.refused >= 5

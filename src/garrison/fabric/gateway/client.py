@@ -8,10 +8,8 @@ from __future__ import annotations
 
 import hashlib
 import logging
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Sequence
 from contextlib import aclosing
-from dataclasses import dataclass
-from typing import Any, TypeVar
 
 from garrison.fabric import calls
 from garrison.fabric.client import EngineLink
@@ -29,6 +27,7 @@ from garrison.fabric.link import (
 )
 from garrison.fabric.stream_load import present_entries, without_ghosts
 from garrison.ground.errors import FabricError, PeerError, WrongRevision
+from garrison.ground.questions import TABLE, A, Question, answer_type, encode
 from garrison.ground.tasks import Stop
 
 log = logging.getLogger(__name__)
@@ -36,10 +35,6 @@ log = logging.getLogger(__name__)
 ASKED_WITHIN_S = 10.0
 """Longer than `message.HELD_S`. Halved: requests for changes fail without changes. Doubled: a lost gateway is noticed
 later."""
-
-T = TypeVar("T")
-Read = Callable[[dict[str, Any]], T]
-"""Reads a value from an answer; `PeerError` when it is missing."""
 
 
 class GatewayLink(EngineLink):
@@ -59,11 +54,11 @@ class GatewayLink(EngineLink):
         return GatewayFiles(self, name)
 
     async def publish(self, subject: str, data: bytes) -> None:
-        await self.ask("publish", {"subject": subject, "data": data}, _nothing)
+        await self.ask(messages.PublishData(subject, data))
 
     async def call(self, node: str, command: str, data: bytes, timeout_s: float) -> bytes:
-        question = {"node": node, "command": command, "data": data, "within_s": timeout_s}
-        return await self.ask("call", question, _data, within_s=timeout_s + ASKED_WITHIN_S)
+        question = messages.RelayCall(node, command, data, timeout_s)
+        return (await self.ask(question, within_s=timeout_s + ASKED_WITHIN_S)).data
 
     async def replicas_of(self, bucket: str) -> dict[str, int]:
         """Empty, because restricted nodes do not see the members."""
@@ -73,22 +68,15 @@ class GatewayLink(EngineLink):
         """Does nothing, because a restricted node has no member."""
 
     async def ask(
-        self,
-        command: str,
-        question: Mapping[str, Any],
-        read: Read[T],
-        *,
-        gateway: str = messages.ANY,
-        within_s: float = ASKED_WITHIN_S,
-    ) -> T:
-        """The value that `read` takes from the gateway's answer. Raises the error in the answer; `EngineAway` without
-        a gateway."""
-        session = self.session()
+        self, question: Question[A], gateway: str = messages.ANY, within_s: float = ASKED_WITHIN_S
+    ) -> A:
+        """The gateway's answer. Raises the error in the answer; `EngineAway` without a gateway."""
+        session, command = self.session(), TABLE[type(question)].name
         subject = messages.gate_subject(self.node_name, gateway, command)
         with session.operation(f"requesting {command} from the gateway"):
-            message = await session.client.request(subject, messages.encode(question), timeout=within_s)
+            message = await session.client.request(subject, encode(question), timeout=within_s)
         try:
-            return read(messages.decode_answer(calls.decode_reply(message.data)))
+            return messages.decode_answer(calls.decode_reply(message.data), answer_type(question))
         except PeerError as error:
             raise FabricError(f"the gateway sent an invalid answer: {error.reason}") from error
 
@@ -100,13 +88,9 @@ class GatewayBucket:
         self._link = link
         self._name = name
 
-    async def _ask(
-        self, command: str, question: Mapping[str, Any], read: Read[T], gateway: str = messages.ANY
-    ) -> T:
-        return await self._link.ask(command, {"bucket": self._name, **question}, read, gateway=gateway)
-
     async def get(self, key: str) -> BucketEntry | None:
-        return await self._ask("get", {"key": key}, _entry)
+        found = (await self._link.ask(messages.GetEntry(self._name, key))).entry
+        return found.entry() if found is not None else None
 
     async def create(self, key: str, value: bytes) -> int:
         return await self._write(key, value, 0)
@@ -120,10 +104,10 @@ class GatewayBucket:
         return await self._write(key, value, revision)
 
     async def _write(self, key: str, value: bytes, expected: int | None) -> int:
-        return await self._ask("write", {"key": key, "value": value, "expected": expected}, _revision)
+        return (await self._link.ask(messages.WriteEntry(self._name, key, value, expected))).revision
 
     async def delete(self, key: str, revision: int | None = None) -> None:
-        await self._ask("delete", {"key": key, "expected": revision}, _nothing)
+        await self._link.ask(messages.DeleteEntry(self._name, key, revision))
 
     async def write(self, writes: Sequence[BucketWrite]) -> list[int]:
         raise FabricError("a node with a worker's identity writes one key at a time")
@@ -150,26 +134,26 @@ class GatewayBucket:
 
     async def _follow(self, stop: Stop) -> AsyncGenerator[Change, None]:
         """All entries, `CaughtUp`, then changes. Ends when the gateway has forgotten this position, or at `stop`."""
-        page = first = await self._ask("page", {"after": ""}, _page)
-        entries = list(page.entries)
-        while page.more:
-            page = await self._ask("page", {"after": entries[-1].key}, _page, first.gateway)
+        page = first = await self._link.ask(messages.GetPage(self._name, ""))
+        rows = list(page.entries)
+        while page.more and page.entries:
+            page = await self._link.ask(messages.GetPage(self._name, rows[-1].key), first.gate)
             if page.epoch != first.epoch:
                 return
-            entries += page.entries
-        for entry in sorted(entries, key=lambda entry: entry.revision):
-            yield entry
+            rows += page.entries
+        for each in sorted(rows, key=lambda each: each.revision):
+            if entry := each.entry():
+                yield entry
         position, is_caught_up = first.position, False
         while not stop.is_set():
             if not is_caught_up and position >= page.position:
                 is_caught_up = True
                 yield CaughtUp()
-            question = {"epoch": first.epoch, "since": position}
-            news = await self._ask("changes", question, _news, first.gateway)
-            if news is None:
+            news = await self._link.ask(messages.GetChanges(self._name, first.epoch, position), first.gate)
+            if news.reset:
                 return
             for change in news.changes:
-                yield change
+                yield change.entry() or Removed(key=change.key, revision=change.revision)
             position = news.position
 
 
@@ -189,69 +173,12 @@ class GatewayFiles:
     async def get(self, digest: str) -> bytes:
         content = b""
         while True:
-            question = {"store": self._name, "digest": digest, "offset": len(content)}
-            size, data = await self._link.ask("file", question, _chunk)
-            content += data
-            if len(content) >= size:
+            chunk = await self._link.ask(messages.GetChunk(self._name, digest, len(content)))
+            content += chunk.data
+            if len(content) >= chunk.size:
                 break
-            if not data or size > MAX_FILE_BYTES:
+            if not chunk.data or chunk.size > MAX_FILE_BYTES:
                 raise FabricError(f"the gateway did not send the whole file {digest[:64]}")
         if hashlib.sha256(content).hexdigest() != digest:
             raise FabricError(f"the file {digest[:64]} has another content")
         return content
-
-
-@dataclass(frozen=True, slots=True)
-class _Page:
-    gateway: str
-    epoch: str
-    position: int
-    entries: list[BucketEntry]
-    more: bool
-
-
-@dataclass(frozen=True, slots=True)
-class _News:
-    position: int
-    changes: list[BucketEntry | Removed]
-
-
-def _page(answer: dict[str, Any]) -> _Page:
-    changes = [messages.change_of(row) for row in messages.rows_of(answer, "entries")]
-    entries = [change for change in changes if isinstance(change, BucketEntry)]
-    return _Page(
-        gateway=messages.text_of(answer, "gate", 128),
-        epoch=messages.text_of(answer, "epoch", 64),
-        position=messages.number_of(answer, "position"),
-        entries=entries,
-        more=answer.get("more") is True and bool(entries),
-    )
-
-
-def _news(answer: dict[str, Any]) -> _News | None:
-    if answer.get("reset") is True:
-        return None
-    changes = [messages.change_of(row) for row in messages.rows_of(answer, "changes")]
-    return _News(messages.number_of(answer, "position"), changes)
-
-
-def _entry(answer: dict[str, Any]) -> BucketEntry | None:
-    row = answer.get("entry")
-    change = messages.change_of(row) if row is not None else None
-    return change if isinstance(change, BucketEntry) else None
-
-
-def _revision(answer: dict[str, Any]) -> int:
-    return messages.number_of(answer, "revision")
-
-
-def _data(answer: dict[str, Any]) -> bytes:
-    return messages.bytes_of(answer, "data")
-
-
-def _chunk(answer: dict[str, Any]) -> tuple[int, bytes]:
-    return messages.number_of(answer, "size"), messages.bytes_of(answer, "data")
-
-
-def _nothing(answer: dict[str, Any]) -> None:
-    return None

@@ -3,30 +3,32 @@
     gate.<node>.any.<command>          any gateway
     gate.<node>.<gateway>.<command>    this gateway: a watch stays where it began
 
-Both are JSON with declared members. Values of buckets and files are in Base64. An answer is `{"error", "text"}` or
-has the members in the right column.
-
-    get      bucket, key                       entry | null
-    page     bucket, after                     gate, epoch, position, entries, more
-    changes  bucket, epoch, since              position, changes | reset
-    write    bucket, key, value, expected      revision        expected: null any, 0 absent, else that revision
-    delete   bucket, key, expected
-    file     store, digest, offset             size, data
-    publish  subject, data
-    call     node, within_s, command, data     data
+Both are JSON, with bytes in Base64. An answer has the type in its question's row, or is a `GatewayFailure`.
 """
 
 from __future__ import annotations
 
-import base64
-import binascii
-import json
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Sequence
+from typing import Annotated
+
+from msgspec import Meta, Struct
 
 from garrison.fabric.escape import escape
-from garrison.fabric.link import BucketEntry, Change, NodeAway, Removed
-from garrison.ground.errors import EngineAway, FabricError, KeyTaken, PeerError, Refused, WrongRevision
+from garrison.fabric.link import BucketEntry, NodeAway, Removed
+from garrison.ground.errors import EngineAway, FabricError, KeyTaken, Refused, WrongRevision
+from garrison.ground.questions import (
+    A,
+    Acknowledged,
+    Count,
+    Name,
+    Question,
+    Via,
+    convert,
+    encode,
+    parse,
+    row,
+    text_limit,
+)
 
 PAGE_BYTES = 400 * 1024
 """A page ends after the entry that exceeds this size. Halved: twice as many requests for a large bucket. Doubled: a
@@ -38,6 +40,9 @@ CHUNK_BYTES = 512 * 1024
 HELD_S = 5.0
 """Time for which a gateway holds a request for changes while there are none. Halved: twice as many requests. Doubled:
 it is as long as the client waits."""
+
+MAX_CALL_S = 90.0
+"""Longest call through a gateway. Halved: long commands fail. Doubled: a stolen node can hold requests for longer."""
 
 ANY = "any"
 
@@ -55,97 +60,175 @@ def gate_subject(node: str, gateway: str, command: str) -> str:
     return f"gate.{escape(node)}.{gateway if gateway == ANY else escape(gateway)}.{command}"
 
 
-def encode(values: Mapping[str, Any]) -> bytes:
-    """The message's text; bytes become Base64."""
-    return json.dumps(values, separators=(",", ":"), default=_as_text).encode()
+_Short = Annotated[str, text_limit(64)]
+_Key = Annotated[str, Meta(max_length=1024)]
 
 
-def _as_text(value: object) -> str:
-    if isinstance(value, bytes):
-        return base64.b64encode(value).decode()
-    raise TypeError(f"{type(value).__name__} does not travel")
+class ChangeRow(Struct, omit_defaults=True, frozen=True):
+    """An entry of a bucket, or its removal."""
+
+    key: _Key
+    revision: Count
+    value: bytes | None = None
+    removed: bool = False
+
+    def __post_init__(self) -> None:
+        if self.value is None and not self.removed:
+            raise ValueError("an entry has no value")
+
+    def entry(self) -> BucketEntry | None:
+        """The entry; None for a removal."""
+        return (
+            None
+            if self.removed
+            else BucketEntry(key=self.key, value=self.value or b"", revision=self.revision)
+        )
+
+
+def change_row(change: BucketEntry | Removed) -> ChangeRow:
+    """A change as a row of an answer."""
+    if isinstance(change, BucketEntry):
+        return ChangeRow(change.key, change.revision, change.value)
+    return ChangeRow(change.key, change.revision, removed=True)
+
+
+class FoundEntry(Struct, frozen=True):
+    """The present entry; None when there is none."""
+
+    entry: ChangeRow | None
+
+
+@row("get", Via.GATEWAY)
+class GetEntry(Question[FoundEntry], frozen=True):
+    """Return one entry."""
+
+    bucket: _Short
+    key: _Key
+
+
+class EntryPage(Struct, frozen=True):
+    """Entries by key from the gateway `gate`. `epoch` and `position` are those of its `GatewayTable`."""
+
+    gate: Name
+    epoch: _Short
+    position: Count
+    entries: Sequence[ChangeRow]
+    more: bool
+
+
+@row("page", Via.GATEWAY)
+class GetPage(Question[EntryPage], frozen=True):
+    """Return the entries whose keys follow `after`."""
+
+    bucket: _Short
+    after: _Key
+
+
+class ChangePage(Struct, frozen=True):
+    """The changes up to `position`. With `reset` the gateway has forgotten them, and the client starts again."""
+
+    position: Count = 0
+    changes: Sequence[ChangeRow] = ()
+    reset: bool = False
+
+
+@row("changes", Via.GATEWAY)
+class GetChanges(Question[ChangePage], frozen=True):
+    """Return the changes after the position `since`; wait up to HELD_S for the first one."""
+
+    bucket: _Short
+    epoch: _Short
+    since: Count
+
+
+class WrittenEntry(Struct, frozen=True):
+    """The revision of a new entry."""
+
+    revision: Count
+
+
+@row("write", Via.GATEWAY)
+class WriteEntry(Question[WrittenEntry], frozen=True):
+    """Write an entry. `expected` is its present revision: 0 for no entry, None for any."""
+
+    bucket: _Short
+    key: _Key
+    value: bytes
+    expected: Count | None = None
+
+
+@row("delete", Via.GATEWAY)
+class DeleteEntry(Question[Acknowledged], frozen=True):
+    """Delete an entry that has the revision `expected`, or any."""
+
+    bucket: _Short
+    key: _Key
+    expected: Count | None = None
+
+
+class FileChunk(Struct, frozen=True):
+    """At most CHUNK_BYTES of a file of `size` bytes."""
+
+    size: Count
+    data: bytes
+
+
+@row("file", Via.GATEWAY)
+class GetChunk(Question[FileChunk], frozen=True):
+    """Return a part of a file."""
+
+    store: _Short
+    digest: _Short
+    offset: Count
+
+
+@row("publish", Via.GATEWAY)
+class PublishData(Question[Acknowledged], frozen=True):
+    """Send to all subscribers of a subject."""
+
+    subject: Annotated[str, text_limit(512)]
+    data: bytes
+
+
+class RelayedAnswer(Struct, frozen=True):
+    """The answer of the called node."""
+
+    data: bytes
+
+
+@row("call", Via.GATEWAY)
+class RelayCall(Question[RelayedAnswer], frozen=True):
+    """Pass a call on to another node."""
+
+    node: Name
+    command: _Short
+    data: bytes
+    within_s: Annotated[float, Meta(gt=0, le=MAX_CALL_S)]
+
+
+class GatewayFailure(Struct, frozen=True):
+    """`error` is `refused`, or the name of a `FabricError`; other answers have none."""
+
+    error: str | None = None
+    text: Annotated[str, Meta(max_length=500)] = ""
+    code: int = 0
 
 
 def encode_error(error: FabricError | Refused) -> bytes:
     """An answer that raises the same kind of error on the other side."""
     if isinstance(error, Refused):
-        return encode({"error": "refused", "text": error.message[:500], "code": error.code})
-    kind = next(kind for kind, each in _KINDS if isinstance(error, each))
-    return encode({"error": kind, "text": str(error)[:500]})
+        return encode(GatewayFailure("refused", error.message[:500], error.code))
+    return encode(
+        GatewayFailure(next(kind for kind, each in _KINDS if isinstance(error, each)), str(error)[:500])
+    )
 
 
-def decode(text: bytes) -> dict[str, Any]:
-    """The members of a message; `PeerError` when it is not an object."""
-    try:
-        values = json.loads(text)
-    except (ValueError, RecursionError) as error:
-        raise PeerError("a gateway message is not JSON") from error
-    if not isinstance(values, dict):
-        raise PeerError("a gateway message is not an object")
-    return values
-
-
-def decode_answer(text: bytes) -> dict[str, Any]:
-    """As `decode`, but raises the error of the answer."""
-    values = decode(text)
-    kind = values.get("error")
-    if kind is None:
-        return values
-    words = str(values.get("text", ""))[:500]
-    if kind == "refused":
-        code = values.get("code")
-        raise Refused(words, code if type(code) is int else 0)
-    raise dict(_KINDS).get(str(kind), FabricError)(words)
-
-
-def text_of(values: Mapping[str, Any], name: str, most: int = 1024) -> str:
-    """A text member of at most `most` characters; `PeerError`."""
-    value = values.get(name)
-    if not isinstance(value, str) or len(value) > most:
-        raise PeerError(f"'{name}' is not a valid text")
-    return value
-
-
-def number_of(values: Mapping[str, Any], name: str) -> int:
-    """A whole number of at least 0; `PeerError`."""
-    value = values.get(name)
-    if type(value) is not int or value < 0:
-        raise PeerError(f"'{name}' is not a valid number")
-    return value
-
-
-def bytes_of(values: Mapping[str, Any], name: str) -> bytes:
-    """A Base64 member's bytes; `PeerError`."""
-    value = values.get(name)
-    if not isinstance(value, str):
-        raise PeerError(f"'{name}' is not valid data")
-    try:
-        return base64.b64decode(value, validate=True)
-    except (binascii.Error, ValueError) as error:
-        raise PeerError(f"'{name}' is not valid data") from error
-
-
-def change_row(change: Change) -> dict[str, Any]:
-    """A change as a row of a message."""
-    if isinstance(change, BucketEntry):
-        return {"key": change.key, "value": change.value, "revision": change.revision}
-    assert isinstance(change, Removed)
-    return {"key": change.key, "removed": True, "revision": change.revision}
-
-
-def change_of(row: object) -> BucketEntry | Removed:
-    """The change of a row; `PeerError`."""
-    if not isinstance(row, dict):
-        raise PeerError("a change has another form")
-    key, revision = text_of(row, "key"), number_of(row, "revision")
-    if row.get("removed") is True:
-        return Removed(key=key, revision=revision)
-    return BucketEntry(key=key, value=bytes_of(row, "value"), revision=revision)
-
-
-def rows_of(values: Mapping[str, Any], name: str) -> list[object]:
-    """A list member; `PeerError`."""
-    value = values.get(name)
-    if not isinstance(value, list):
-        raise PeerError(f"'{name}' is not a list")
-    return value
+def decode_answer(text: bytes, kind: type[A]) -> A:
+    """The answer as `kind`. Raises the error that it holds, or `PeerError`."""
+    values = parse(text)
+    failure = convert(values, GatewayFailure)
+    if failure.error is None:
+        return convert(values, kind)
+    if failure.error == "refused":
+        raise Refused(failure.text, failure.code)
+    raise dict(_KINDS).get(failure.error, FabricError)(failure.text)

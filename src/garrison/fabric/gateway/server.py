@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
@@ -29,6 +29,7 @@ from garrison.ground.errors import (
 )
 from garrison.ground.limits.rate import RateLimit
 from garrison.ground.log import printable
+from garrison.ground.questions import TABLE, Acknowledged, Question, decode, encode
 from garrison.ground.tasks import Stop, TaskSet, first_of, follow, keep_running
 
 log = logging.getLogger(__name__)
@@ -36,16 +37,12 @@ log = logging.getLogger(__name__)
 MAX_ASKED = 32
 """Requests of one node at a time. Halved: a busy node is refused. Doubled: a stolen node can cause twice the load."""
 
-MAX_CALL_S = 90.0
-"""Longest call through a gateway. Halved: long commands fail. Doubled: a stolen node can hold requests for longer."""
 
 SHORT_LIVED_S = {"nodes": 10.0, "lease": 10.0}
 """Buckets with expiring entries, and their time to live as in `presence` and `lease`."""
 
 CheckStatus = Callable[[str, BucketEntry | None, bytes], Awaitable[bytes]]
 """Takes (node, present entry, new status) and returns the status to write; `Refused` when it cannot be true."""
-
-Command = Callable[[str, Mapping[str, Any]], Awaitable[Mapping[str, Any]]]
 
 
 class _Watched:
@@ -72,16 +69,17 @@ class Gateway:
         self._log_limit = RateLimit(burst=3, per_s=1 / 60)
         self.refused = 0
         """Requests beyond a node's rights, and invalid requests."""
-        self._commands: dict[str, Command] = {
-            "get": self._get,
-            "page": self._page,
-            "changes": self._changes,
-            "write": self._write,
-            "delete": self._delete,
-            "file": self._file,
-            "publish": self._publish,
-            "call": self._call,
+        self._handlers: dict[type[Question[Any]], Callable[[str, Any], Awaitable[Any]]] = {
+            messages.GetEntry: self._get,
+            messages.GetPage: self._page,
+            messages.GetChanges: self._changes,
+            messages.WriteEntry: self._write,
+            messages.DeleteEntry: self._delete,
+            messages.GetChunk: self._file,
+            messages.PublishData: self._publish,
+            messages.RelayCall: self._call,
         }
+        self.served = {TABLE[kind].name: kind for kind in self._handlers}
 
     async def run(self, stop: Stop) -> None:
         """Follows the requested buckets until `stop`."""
@@ -95,10 +93,10 @@ class Gateway:
             return messages.encode_error(Refused("Too many requests at a time"))
         self._asked[node] += 1
         try:
-            work = self._commands.get(command)
-            if work is None:
+            kind = self.served.get(command)
+            if kind is None:
                 raise Refused(f"Unknown command: {printable(command, 40)}")
-            return messages.encode(await work(node, messages.decode(data)))
+            return encode(await self._handlers[kind](node, decode(data, kind)))
         except PeerError as error:
             self._note_refusal(node, error.reason)
             return messages.encode_error(Refused(error.reason))
@@ -126,16 +124,15 @@ class Gateway:
     async def _bucket(self, name: str) -> Bucket:
         return await self._link.bucket(name, ttl_s=SHORT_LIVED_S.get(name))
 
-    async def _readable(self, node: str, given: Mapping[str, Any]) -> str:
-        name = messages.text_of(given, "bucket", 64)
+    def _require_readable(self, node: str, name: str) -> None:
         if not rights.may_read(name):
             raise self._forbid(node, f"reading {printable(name, 64)}")
-        return name
 
-    async def _get(self, node: str, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        bucket = await self._bucket(await self._readable(node, given))
-        entry = await bucket.get(messages.text_of(given, "key"))
-        return {"entry": None if entry is None else messages.change_row(entry)}
+    async def _get(self, node: str, asked: messages.GetEntry) -> messages.FoundEntry:
+        self._require_readable(node, asked.bucket)
+        bucket = await self._bucket(asked.bucket)
+        entry = await bucket.get(asked.key)
+        return messages.FoundEntry(entry=None if entry is None else messages.change_row(entry))
 
     async def _follow(self, name: str, watched: _Watched, stop: Stop) -> None:
         await follow(self._clock, partial(self._watch_table, name, watched), stop, name=name)
@@ -149,8 +146,8 @@ class Gateway:
             watched.changed.set()
             watched.changed = asyncio.Event()
 
-    async def _watch(self, node: str, given: Mapping[str, Any]) -> _Watched:
-        name = await self._readable(node, given)
+    async def _watch(self, node: str, name: str) -> _Watched:
+        self._require_readable(node, name)
         if (watched := self._watched.get(name)) is None:
             watched = self._watched[name] = _Watched(GatewayTable(self._entropy.bytes(8).hex()))
             duty = keep_running(
@@ -165,47 +162,46 @@ class Gateway:
     async def _wait(self, event: asyncio.Event) -> None:
         await first_of(event.wait(), self._clock.sleep(messages.HELD_S))
 
-    async def _page(self, node: str, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        watched = await self._watch(node, given)
+    async def _page(self, node: str, asked: messages.GetPage) -> messages.EntryPage:
+        watched = await self._watch(node, asked.bucket)
         position = watched.table.position
-        entries, more = watched.table.page(messages.text_of(given, "after"), messages.PAGE_BYTES)
-        return {
-            "gate": self._link.node_name,
-            "epoch": watched.table.epoch,
-            "position": position,
-            "entries": [messages.change_row(entry) for entry in entries],
-            "more": more,
-        }
+        entries, more = watched.table.page(asked.after, messages.PAGE_BYTES)
+        return messages.EntryPage(
+            gate=self._link.node_name,
+            epoch=watched.table.epoch,
+            position=position,
+            entries=[messages.change_row(entry) for entry in entries],
+            more=more,
+        )
 
-    async def _changes(self, node: str, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        watched, since = await self._watch(node, given), messages.number_of(given, "since")
+    async def _changes(self, node: str, asked: messages.GetChanges) -> messages.ChangePage:
+        watched, since = await self._watch(node, asked.bucket), asked.since
         table = watched.table
-        if messages.text_of(given, "epoch", 64) != table.epoch:
-            return {"reset": True}
+        if asked.epoch != table.epoch:
+            return messages.ChangePage(reset=True)
         if since == table.position:
             await self._wait(watched.changed)
         changes = table.since(since, messages.PAGE_BYTES)
         if changes is None:
-            return {"reset": True}
-        return {
-            "position": since + len(changes),
-            "changes": [messages.change_row(change) for change in changes],
-        }
+            return messages.ChangePage(reset=True)
+        return messages.ChangePage(
+            position=since + len(changes), changes=[messages.change_row(change) for change in changes]
+        )
 
-    async def _write(self, node: str, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        name, key = messages.text_of(given, "bucket", 64), messages.text_of(given, "key")
-        value = messages.bytes_of(given, "value")
+    async def _write(self, node: str, asked: messages.WriteEntry) -> messages.WrittenEntry:
+        name, key, value, expected = asked.bucket, asked.key, asked.value, asked.expected
         if not rights.may_write(node, name, key, value):
             raise self._forbid(node, f"writing {printable(key, 64)} to {printable(name, 64)}")
         bucket = await self._bucket(name)
-        if given.get("expected") is None and name != "status":
-            return {"revision": await bucket.put(key, value)}
-        expected = messages.number_of(given, "expected")
+        if expected is None:
+            if name == "status":
+                raise PeerError("a status needs the revision that it replaces")
+            return messages.WrittenEntry(revision=await bucket.put(key, value))
         if name == "status":
             value = await self._checked_status(node, bucket, key, value, expected)
         if expected == 0:
-            return {"revision": await bucket.create(key, value)}
-        return {"revision": await bucket.update(key, value, expected)}
+            return messages.WrittenEntry(revision=await bucket.create(key, value))
+        return messages.WrittenEntry(revision=await bucket.update(key, value, expected))
 
     async def _checked_status(
         self, node: str, bucket: Bucket, key: str, value: bytes, expected: int
@@ -222,37 +218,32 @@ class Gateway:
             self._note_refusal(node, refusal.message)
             raise
 
-    async def _delete(self, node: str, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        name, key = messages.text_of(given, "bucket", 64), messages.text_of(given, "key")
+    async def _delete(self, node: str, asked: messages.DeleteEntry) -> Acknowledged:
+        name, key = asked.bucket, asked.key
         if not rights.may_delete(node, name, key):
             raise self._forbid(node, f"deleting {printable(key, 64)} from {printable(name, 64)}")
-        expected = None if given.get("expected") is None else messages.number_of(given, "expected")
-        await (await self._bucket(name)).delete(key, expected)
-        return {}
+        await (await self._bucket(name)).delete(key, asked.expected)
+        return Acknowledged()
 
     # -- files, subjects, calls --------------------------------------------------------------------------------------
 
-    async def _file(self, node: str, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        name, offset = messages.text_of(given, "store", 64), messages.number_of(given, "offset")
+    async def _file(self, node: str, asked: messages.GetChunk) -> messages.FileChunk:
+        name, offset = asked.store, asked.offset
         if name not in rights.READABLE_FILES:
             raise self._forbid(node, f"reading files of {printable(name, 64)}")
-        content = await (await self._link.files(name)).get(messages.text_of(given, "digest", 64))
-        return {"size": len(content), "data": content[offset : offset + messages.CHUNK_BYTES]}
+        content = await (await self._link.files(name)).get(asked.digest)
+        return messages.FileChunk(size=len(content), data=content[offset : offset + messages.CHUNK_BYTES])
 
-    async def _publish(self, node: str, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        subject = messages.text_of(given, "subject", 512)
-        data = messages.bytes_of(given, "data")
+    async def _publish(self, node: str, asked: messages.PublishData) -> Acknowledged:
+        subject, data = asked.subject, asked.data
         if not rights.may_publish(node, subject, data):
             raise self._forbid(node, f"publishing on {printable(subject, 64)}")
         await self._link.publish(subject, data)
-        return {}
+        return Acknowledged()
 
-    async def _call(self, node: str, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        target, command = messages.text_of(given, "node", 128), messages.text_of(given, "command", 64)
+    async def _call(self, node: str, asked: messages.RelayCall) -> messages.RelayedAnswer:
+        target, command = asked.node, asked.command
         if command not in rights.CALLABLE:
             raise self._forbid(node, f"calling {printable(command, 64)}")
-        within_s = given.get("within_s")
-        if not isinstance(within_s, (int, float)) or not 0 < within_s <= MAX_CALL_S:
-            raise PeerError("'within_s' is not a valid time")
-        answer = await self._link.call(target, command, messages.bytes_of(given, "data"), within_s)
-        return {"data": answer}
+        answer = await self._link.call(target, command, asked.data, asked.within_s)
+        return messages.RelayedAnswer(data=answer)
