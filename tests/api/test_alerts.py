@@ -11,8 +11,8 @@ from typing import Any
 
 from msgspec import structs
 
-from garrison.cluster.status.known_nodes import KnownNode
 from garrison.fabric.link import NodeAway
+from garrison.fabric.node_info import NodeInfo
 from garrison.ground.errors import Refused
 from garrison.ground.query import AndCondition, Clause
 from garrison.search.live import AlertBatch
@@ -97,7 +97,7 @@ def test_a_failed_node_is_reported_and_an_error_when_all_fail(tmp_path: Path) ->
 def test_a_node_that_is_down_is_named_and_the_answer_is_not_complete(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
-            node.cluster.down.append(KnownNode(name="node03", address="192.0.2.3", left_at=1.8e9))
+            node.cluster.down.append(NodeInfo(name="node03", address="192.0.2.3", left_at=1.8e9))
             node.alerts.answer = lambda name, asked: found(hit(5))
             data = (await node.call("GET", ALERTS))["data"]
             assert data["is_complete"] is False and len(data["affected_items"]) == 2

@@ -6,7 +6,7 @@ import pytest
 
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.answers import balanced_node
-from garrison.cluster.status.known_nodes import KnownNode
+from garrison.fabric.node_info import NodeInfo
 
 
 @pytest.mark.parametrize(
@@ -23,7 +23,7 @@ from garrison.cluster.status.known_nodes import KnownNode
 def test_only_a_drained_node_is_switched_off_for_a_balancer(
     drained: tuple[str, ...], closed: str | None, is_switched_off: bool, note: str, is_down: bool
 ) -> None:
-    node = KnownNode(name="m1", address="10.0.0.1", agent_port=1600)
+    node = NodeInfo(name="m1", address="10.0.0.1", agent_port=1600)
     row = balanced_node(node, drained, closed)
     assert (row.address, row.agent_port, row.note, row.is_down) == ("10.0.0.1", 1600, note, is_down)
     assert row.closed == (Reason.DRAINING.value if is_switched_off else "")

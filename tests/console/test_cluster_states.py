@@ -12,16 +12,16 @@ from typing import Any
 import pytest
 
 from garrison.alerts.tally import AlertCounts
-from garrison.cluster.balance.plan import BalanceSettings, NodeLoad, plan
+from garrison.cluster.balance.plan import BalanceSettings, plan
 from garrison.cluster.balance.serve import share_of
 from garrison.cluster.failover_commands import balance_of
 from garrison.cluster.questions.failover import DrainProgress, ListedDrain, RebalancePreview
 from garrison.cluster.status.commands import status_answer
 from garrison.cluster.status.health import ClusterView, MemberView
 from garrison.cluster.status.history import ClusterMinutes, History, HistoryReading, joined
-from garrison.cluster.status.known_nodes import KnownNode
 from garrison.cluster.status.lost_agents import losses_of
 from garrison.console.page_table import all_page_routes
+from garrison.fabric.node_info import NodeInfo
 from garrison.fabric.terms import MasterTerm
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus, by_state
@@ -54,13 +54,13 @@ class Scene:
     view: ClusterView = field(default_factory=view)
     agents: int = 3
     lost: int = 0
-    down: Sequence[KnownNode] = ()
+    down: Sequence[NodeInfo] = ()
     drains: Sequence[dict[str, Any]] = ()
     unknown: Sequence[str] = ()
     """Parts of the failover page that nobody can tell."""
 
 
-GONE = KnownNode(name="m3", address="10.0.0.3", type="master", is_member=True, left_at=AT - 900)
+GONE = NodeInfo(name="m3", address="10.0.0.3", type="master", is_member=True, left_at=AT - 900)
 WITHOUT_M3 = view(
     node("m1"),
     node("m2", answers=False),
@@ -142,7 +142,7 @@ def history_of(names: Sequence[str], scene: Scene, states: dict[str, int]) -> Cl
 
 def failover_of(names: Sequence[str], scene: Scene) -> dict[str, Any]:
     nodes, settings = (
-        [NodeLoad(name=name, agents=9 * place) for place, name in enumerate(names)],
+        [NodeInfo(name=name, address="", agents=9 * place) for place, name in enumerate(names)],
         BalanceSettings(),
     )
     made = plan(nodes, {name: [f"{name}-{number}" for number in range(9)] for name in names}, settings)

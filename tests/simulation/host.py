@@ -36,7 +36,8 @@ from garrison.config.model import ManagerConfig
 from garrison.fabric.dispatcher import Dispatcher
 from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
 from garrison.fabric.lease_store import Lease
-from garrison.fabric.presence_store import NodeInfo, Presence
+from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.presence_store import Presence
 from garrison.ground.tasks import Stop, TaskSet
 from garrison.node.agent_coordinator import AgentCoordinator
 from garrison.registry.statuses.store import AgentStatusTable

@@ -12,9 +12,9 @@ from garrison.api.ruleset.items import RulesetFile
 from garrison.api.ruleset.store import Kind
 from garrison.api.security.accounts_serve import Accounts
 from garrison.cluster.journal.changes import Kind as Noted
-from garrison.cluster.status.known_nodes import KnownNode
 from garrison.config.home import Home
 from garrison.fabric.dispatcher import Gathered
+from garrison.fabric.node_info import NodeInfo
 from garrison.ground.clock import Clock
 from garrison.ground.errors import Fault, GarrisonError
 from garrison.ground.questions import A, Question
@@ -24,20 +24,6 @@ from garrison.search.live import ListenerBuffer
 from garrison.search.messages import CountAlerts, CountedAlerts, FindAlerts, FoundAlerts
 
 T = TypeVar("T")
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class NodeDetails:
-    """One live node of the cluster; `type` is its present role, `master` or `worker`."""
-
-    name: str
-    type: str
-    version: str
-    address: str
-    agent_port: int = 1514
-    serves_agents: bool = True
-    """False when the node has no agent port at all."""
-    can_enroll: bool = True
 
 
 class AgentsPort(Protocol):
@@ -85,11 +71,11 @@ class ClusterPort(Protocol):
         """The host name of a node; the node's own name when the host name is not known."""
         ...
 
-    def nodes(self) -> Sequence[NodeDetails]:
-        """The live nodes: the master first, then the workers in the order of joining."""
+    def nodes(self) -> Sequence[NodeInfo]:
+        """The live nodes: the master first, then the workers in the order of joining. `type` is the present role."""
         ...
 
-    def absent(self) -> Sequence[KnownNode]:
+    def absent(self) -> Sequence[NodeInfo]:
         """The nodes that belong to the cluster but are down or unreachable."""
         ...
 

@@ -15,8 +15,7 @@ from garrison.cluster.admission.plan import Reason
 from garrison.cluster.balance.proxy_conf import BalancedNode
 from garrison.cluster.questions.agents import AgentDetails, ListedAgent
 from garrison.cluster.questions.nodes import FileHealth, ListedNode, NodeHealth, SyncPeriod
-from garrison.cluster.status.known_nodes import RememberedNode
-from garrison.fabric.presence_store import NodeInfo
+from garrison.fabric.node_info import NodeInfo
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
 from garrison.shared.sync import RoundReport
@@ -34,7 +33,7 @@ def node_row(node_info: NodeInfo, holder: str | None) -> ListedNode:
     )
 
 
-def balanced_node(node: RememberedNode, drained: Container[str], closed: str | None) -> BalancedNode:
+def balanced_node(node: NodeInfo, drained: Container[str], closed: str | None) -> BalancedNode:
     """Return one row for a load balancer. `closed` says why the node accepts no agents now; None means that it is
     down."""
     is_drained = node.name in drained or Reason.DRAINING.value in (closed or "")

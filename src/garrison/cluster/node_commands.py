@@ -24,7 +24,7 @@ from garrison.cluster.questions.nodes import (
     StopNode,
 )
 from garrison.fabric.dispatcher import handler
-from garrison.fabric.presence_store import NodeInfo
+from garrison.fabric.node_info import NodeInfo
 from garrison.ground.errors import Refused
 from garrison.ground.questions import Acknowledged
 

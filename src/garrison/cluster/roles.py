@@ -8,22 +8,8 @@ Source: spec/cluster.md 1.1, 7.1 (order of the list).
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import Protocol, TypeVar
 
-C = TypeVar("C", bound="LiveNode")
-
-
-class LiveNode(Protocol):
-    """The facts about a live node that this module uses."""
-
-    @property
-    def name(self) -> str: ...
-
-    @property
-    def address(self) -> str: ...
-
-    @property
-    def joined_at(self) -> float: ...
+from garrison.fabric.node_info import NodeInfo
 
 
 def effective_type(name: str, holder: str | None) -> str:
@@ -31,14 +17,14 @@ def effective_type(name: str, holder: str | None) -> str:
     return "master" if name == holder else "worker"
 
 
-def in_listing_order(node_infos: Sequence[C], holder: str | None) -> list[C]:
+def in_listing_order(node_infos: Sequence[NodeInfo], holder: str | None) -> list[NodeInfo]:
     """Return the master first, then the workers in the order in which they joined."""
     return sorted(
         node_infos, key=lambda node_info: (node_info.name != holder, node_info.joined_at, node_info.name)
     )
 
 
-def master_address(node_infos: Sequence[LiveNode], holder: str | None, configured: Sequence[str]) -> str:
+def master_address(node_infos: Sequence[NodeInfo], holder: str | None, configured: Sequence[str]) -> str:
     """Return the master's address; the first configured node when the master is unknown."""
     for node_info in node_infos:
         if node_info.name == holder:

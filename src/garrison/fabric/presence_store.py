@@ -6,13 +6,13 @@ bucket `nodes`, key: the node's name, time to live ENTRY_S, refreshed every REFR
 from __future__ import annotations
 
 import asyncio
-import json
 import logging
 from collections.abc import Callable
-from dataclasses import asdict, dataclass, fields, replace
+from dataclasses import replace
 from typing import Any
 
 from garrison.fabric.link import Bucket, BucketEntry, CaughtUp, ClusterLink
+from garrison.fabric.node_info import NodeInfo, decode_node_info, encode_node_info
 from garrison.ground import version
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, KeyTaken, PeerError, Refused, WrongRevision
@@ -29,76 +29,6 @@ REFRESH_S = 2.5
 
 RETRY_S = 1.0
 """Halved: more load on an engine that is away. Doubled: the node returns later."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class NodeInfo:
-    """The data of a node. `instance` distinguishes two processes with one name. Times are seconds since 1970."""
-
-    name: str
-    instance: str
-    type: str
-    version: str
-    address: str
-    joined_at: float
-    refreshed_at: float = 0.0
-    agents: int = 0
-    agent_port: int = 1514
-    enroll_port: int = 1515
-    can_enroll: bool = True
-    is_member: bool = False
-    config_digest: str = ""
-    closed: str = ""
-    """The reason why the node accepts no agents; empty when it does."""
-    most_agents: int = -1
-    """The number of agents that it can serve; 0 for a node that serves none, -1 when it is unknown."""
-    events_per_s: float = 0.0
-    host_name: str = ""
-    kept_agents: int = 0
-    """The number of agents that the node keeps from an engine that lost them."""
-    protocol: int = 1
-    """The node's `version.NODE_PROTOCOL`. Older nodes without this member use 1."""
-
-
-_TYPES: dict[str, type | tuple[type, ...]] = {
-    "joined_at": (int, float),
-    "refreshed_at": (int, float),
-    "agents": int,
-    "most_agents": int,
-    "events_per_s": (int, float),
-    "protocol": int,
-    "kept_agents": int,
-    "agent_port": int,
-    "enroll_port": int,
-    "can_enroll": bool,
-    "is_member": bool,
-}
-
-
-def encode_node_info(node_info: NodeInfo) -> bytes:
-    """The entry's text."""
-    return json.dumps(asdict(node_info), separators=(",", ":")).encode()
-
-
-def decode_node_info(text: bytes) -> NodeInfo:
-    """The node's data; `PeerError` for a member of another type or with control characters. Unknown members are
-    ignored."""
-    try:
-        values: Any = json.loads(text)
-    except (ValueError, RecursionError) as error:
-        raise PeerError("a node's data is not JSON") from error
-    if not isinstance(values, dict):
-        raise PeerError("a node's data is not an object")
-    known = {field.name: values[field.name] for field in fields(NodeInfo) if field.name in values}
-    for name, value in known.items():
-        if not isinstance(value, _TYPES.get(name, str)) or (isinstance(value, str) and len(value) > 256):
-            raise PeerError(f"a node's data with a member '{name}' of another type")
-        if isinstance(value, str) and not value.isprintable():
-            raise PeerError(f"a node's data with control characters in its member '{name}'")
-    try:
-        return NodeInfo(**known)
-    except TypeError as error:
-        raise PeerError("a node's data without a required member") from error
 
 
 class Presence:

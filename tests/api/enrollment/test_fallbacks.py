@@ -5,17 +5,17 @@ from __future__ import annotations
 import pytest
 
 from garrison.api.enrollment.fallbacks import fallbacks, on_other_ports
-from garrison.api.ports import NodeDetails
+from garrison.fabric.node_info import NodeInfo
 
 
-def node(name: str, address: str, agent_port: int = 1514, *, serves_agents: bool = True) -> NodeDetails:
-    return NodeDetails(
+def node(name: str, address: str, agent_port: int = 1514, *, serves_agents: bool = True) -> NodeInfo:
+    return NodeInfo(
         name=name,
         type="worker",
         version="4.14.7",
         address=address,
         agent_port=agent_port,
-        serves_agents=serves_agents,
+        most_agents=int(serves_agents),
     )
 
 

@@ -7,14 +7,14 @@ from typing import Any
 import pytest
 
 from garrison.api.enrollment.trust import EnrollmentTrust, trust
-from garrison.api.ports import NodeDetails
 from garrison.api.questions import CertificateCheck
+from garrison.fabric.node_info import NodeInfo
 
 A, B = (f"-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n" for text in ("AAAA", "BBBB"))
 
 
-def node(name: str, address: str, *, can_enroll: bool = True) -> NodeDetails:
-    return NodeDetails(name=name, type="worker", version="4.14.7", address=address, can_enroll=can_enroll)
+def node(name: str, address: str, *, can_enroll: bool = True) -> NodeInfo:
+    return NodeInfo(name=name, type="worker", version="4.14.7", address=address, can_enroll=can_enroll)
 
 
 NODES = [node("n1", "192.0.2.1"), node("n2", "192.0.2.2"), node("n3", "192.0.2.3", can_enroll=False)]

@@ -16,7 +16,6 @@ from garrison.cluster.balance.plan import (
     BalancePlan,
     BalanceSettings,
     Move,
-    NodeLoad,
     is_within,
     loads,
     plan,
@@ -36,17 +35,24 @@ from garrison.cluster.balance.state import (
     started,
     tracked,
 )
+from garrison.fabric.node_info import NodeInfo
 
 
-def nodes_of(*agents: int) -> list[NodeLoad]:
-    return [NodeLoad(name=f"n{place}", agents=count) for place, count in enumerate(agents)]
+def loaded(name: str, agents: int, events_per_s: float = 0.0, room: int = 1 << 30) -> NodeInfo:
+    return NodeInfo(
+        name=name, address="", agents=agents, events_per_s=events_per_s, most_agents=agents + room
+    )
 
 
-def everybody(nodes: Sequence[NodeLoad]) -> dict[str, list[str]]:
+def nodes_of(*agents: int) -> list[NodeInfo]:
+    return [loaded(name=f"n{place}", agents=count) for place, count in enumerate(agents)]
+
+
+def everybody(nodes: Sequence[NodeInfo]) -> dict[str, list[str]]:
     return {node.name: [f"{node.name}.{number}" for number in range(node.agents)] for node in nodes}
 
 
-def planned(nodes: Sequence[NodeLoad], **how: float) -> dict[str, int]:
+def planned(nodes: Sequence[NodeInfo], **how: float) -> dict[str, int]:
     """Return the number of agents that each node gives."""
     found = plan(nodes, everybody(nodes), BalanceSettings(**{"batch": 1000, **how}))  # type: ignore[arg-type]
     counts: dict[str, int] = {}
@@ -76,25 +82,25 @@ def test_how_many_each_gives(agents: tuple[int, ...], expected: dict[str, int]) 
 
 def test_agents_come_first_and_events_count_a_third() -> None:
     quiet, busy = (
-        NodeLoad(name="a", agents=50, events_per_s=0),
-        NodeLoad(name="b", agents=50, events_per_s=100),
+        loaded(name="a", agents=50, events_per_s=0),
+        loaded(name="b", agents=50, events_per_s=100),
     )
     assert loads([quiet, busy]) == pytest.approx({"a": 33.33, "b": 66.67}, abs=0.01)
     assert planned([quiet, busy]) == {"b": 11}
-    few = NodeLoad(name="b", agents=50, events_per_s=9)
+    few = loaded(name="b", agents=50, events_per_s=9)
     assert planned([quiet, few]) == {}, "a handful of lines says nothing"
 
 
 @pytest.mark.parametrize("events", [(0, 0, 0), (10, 10, 10), (10, 5, 1), (1, 30, 0)])
 def test_few_agents_are_spread_by_their_number_alone(events: tuple[int, ...]) -> None:
     nodes = [
-        NodeLoad(name=f"n{place}", agents=2 - place, events_per_s=rate) for place, rate in enumerate(events)
+        loaded(name=f"n{place}", agents=2 - place, events_per_s=rate) for place, rate in enumerate(events)
     ]
     assert planned(nodes) == {"n0": 1}
 
 
 def test_room_and_batch_and_candidates_bound_a_plan() -> None:
-    nodes = [NodeLoad(name="a", agents=100), NodeLoad(name="b", agents=0, room=3)]
+    nodes = [loaded(name="a", agents=100), loaded(name="b", agents=0, room=3)]
     assert planned(nodes) == {"a": 3}
     assert planned(nodes_of(100, 0), batch=7) == {"n0": 7}
     found = plan(nodes_of(100, 0), {"n0": ["x", "y"]}, BalanceSettings(batch=50))
@@ -102,8 +108,8 @@ def test_room_and_batch_and_candidates_bound_a_plan() -> None:
 
 
 def test_nobody_changes_places_for_nothing() -> None:
-    full = NodeLoad(name="c", agents=0, room=0)
-    assert planned([NodeLoad(name="a", agents=10), NodeLoad(name="b", agents=9), full]) == {}
+    full = loaded(name="c", agents=0, room=0)
+    assert planned([loaded(name="a", agents=10), loaded(name="b", agents=9), full]) == {}
     found = plan(nodes_of(10, 9, 0), {"n1": ["x"]}, BalanceSettings())
     assert found.moves == (Move("x", "n1"),), "the next one gives where the heaviest has nobody to give"
     assert plan(nodes_of(10, 1, 0), {"n1": ["x"]}, BalanceSettings()).moves == ()
@@ -123,7 +129,7 @@ def test_a_plan_keeps_its_bounds(
     agents: list[int], events: list[float], tolerance: float, batch: int, rooms: list[int]
 ) -> None:
     nodes = [
-        NodeLoad(name=f"n{place}", agents=count, events_per_s=events[place], room=rooms[place])
+        loaded(name=f"n{place}", agents=count, events_per_s=events[place], room=rooms[place])
         for place, count in enumerate(agents)
     ]
     candidates = everybody(nodes)
@@ -250,9 +256,9 @@ class Fleet:
     sessions: dict[str, int] = field(default_factory=dict)
     moves: dict[str, list[float]] = field(default_factory=dict)
 
-    def nodes(self, names: Sequence[str]) -> list[NodeLoad]:
+    def nodes(self, names: Sequence[str]) -> list[NodeInfo]:
         return [
-            NodeLoad(
+            loaded(
                 name=name,
                 agents=sum(node == name for node in self.at.values()),
                 events_per_s=sum(self.rates[agent] for agent, node in self.at.items() if node == name),

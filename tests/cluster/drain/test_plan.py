@@ -21,21 +21,21 @@ from garrison.cluster.drain.plan import (
     MIN_PAUSE_S,
     DrainState,
     DrainView,
-    NeighborNode,
     blocker,
     next_batch,
 )
 from garrison.cluster.drain.serve import Draining
 from garrison.cluster.drain.store import DrainMark, DrainMarks, decode_mark, encode_mark
+from garrison.fabric.node_info import NodeInfo
 from garrison.ground.errors import PeerError
 from garrison.ground.tasks import Stop, start
 from tests.support.clock import FakeClock
 from tests.support.memory_fabric import Hub
 from tests.support.wait import until
 
-W2 = NeighborNode(name="w2", room=100)
-W3 = NeighborNode(name="w3", room=10)
-FULL_DISK = NeighborNode(name="w4", closed="the disk is full", room=1000)
+W2 = NodeInfo(name="w2", address="", most_agents=100)
+W3 = NodeInfo(name="w3", address="", most_agents=10)
+FULL_DISK = NodeInfo(name="w4", closed="the disk is full", address="", most_agents=1000)
 
 
 @pytest.mark.parametrize(
@@ -49,7 +49,7 @@ FULL_DISK = NeighborNode(name="w4", closed="the disk is full", room=1000)
         (111, [W2, W3, FULL_DISK], "it has 111 agents, and the others (w2, w3) have room for 110"),
     ],
 )
-def test_who_may_be_drained(agents: int, neighbors: list[NeighborNode], expected: str | None) -> None:
+def test_who_may_be_drained(agents: int, neighbors: list[NodeInfo], expected: str | None) -> None:
     assert blocker(agents, neighbors) == expected
 
 
@@ -127,8 +127,8 @@ def test_a_drain_ends_and_never_asks_more_than_fits(
     for _ in range(2000):
         arrived |= {agent for agent, at in travel.items() if now >= at}
         free = total - len(arrived)
-        neighbors = [NeighborNode(name="all", room=free)] + [
-            NeighborNode(name=f"w{n}", room=0) for n in rooms[1:]
+        neighbors = [NodeInfo(name="all", address="", most_agents=free)] + [
+            NodeInfo(name=f"w{n}", address="", most_agents=0) for n in rooms[1:]
         ]
         batch, drain_state = next_batch(
             DrainView(now=now, here=here, arrived=arrived, neighbors=neighbors), drain_state

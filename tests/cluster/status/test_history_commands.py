@@ -15,8 +15,8 @@ from garrison.cluster.leadership_commands import LeadershipCommands
 from garrison.cluster.questions.status import ListChanges
 from garrison.cluster.status.history import History, HistoryReading
 from garrison.cluster.status.history_commands import HistoryCommands
-from garrison.cluster.status.known_nodes import KnownNode
 from garrison.fabric.dispatcher import handler
+from garrison.fabric.node_info import NodeInfo
 from garrison.ground.errors import EngineAway, Refused
 from tests.support.clock import FakeClock
 from tests.support.memory_fabric import Hub
@@ -28,7 +28,7 @@ LEFT_AT = 1.7e9
 
 def parts_of(hub: Hub, name: str, *live: str) -> Any:
     presence = SimpleNamespace(nodes=lambda: [SimpleNamespace(name=each) for each in live])
-    known_nodes = SimpleNamespace(absent=lambda: (KnownNode(name="m4", address="10.0.0.4", left_at=LEFT_AT),))
+    known_nodes = SimpleNamespace(absent=lambda: (NodeInfo(name="m4", address="10.0.0.4", left_at=LEFT_AT),))
     return dependencies(hub.link(name), presence=presence, known_nodes=known_nodes)
 
 

@@ -10,25 +10,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.cluster.status.known_nodes import (
-    MAX_KNOWN_NODES,
-    KnownNode,
-    absent,
-    changed,
-    decode_node,
-    decode_nodes,
-    encode_node,
-    encode_nodes,
-)
+from garrison.cluster.status.known_nodes import MAX_KNOWN_NODES, absent, changed, decode_nodes
 from garrison.cluster.status.known_nodes_store import KnownNodes
-from garrison.fabric.presence_store import ENTRY_S, NodeInfo, Presence
+from garrison.fabric.node_info import NodeInfo, decode_node_info, encode_node_info
+from garrison.fabric.presence_store import ENTRY_S, Presence
 from garrison.ground.errors import PeerError
+from garrison.ground.questions import encode
 from garrison.ground.tasks import Stop, start
 from tests.support.clock import FakeClock
 from tests.support.memory_fabric import Hub
 from tests.support.played import played
 
-M1, M2 = (KnownNode(name=name, address=f"10.0.0.{name[1]}", type="master") for name in ("m1", "m2"))
+M1, M2 = (NodeInfo(name=name, address=f"10.0.0.{name[1]}", type="master") for name in ("m1", "m2"))
 
 
 def node_info(name: str) -> NodeInfo:
@@ -54,18 +47,18 @@ def test_the_list_is_bounded() -> None:
 
 
 def test_entries_travel_whole() -> None:
-    assert decode_node(encode_node(replace(M1, left_at=7.5))) == replace(M1, left_at=7.5)
-    assert decode_node(json.dumps({**json.loads(encode_node(M1)), "new": 1}).encode()) == M1
-    assert decode_nodes(encode_nodes([M1, M2])) == {"m1": M1, "m2": M2}
+    assert decode_node_info(encode_node_info(replace(M1, left_at=7.5))) == replace(M1, left_at=7.5)
+    assert decode_node_info(json.dumps({**json.loads(encode_node_info(M1)), "new": 1}).encode()) == M1
+    assert decode_nodes(encode([M1, M2])) == {"m1": M1, "m2": M2}
 
 
 @pytest.mark.parametrize(
     "change", [{"name": ""}, {"name": 7}, {"address": "a" * 999}, {"left_at": -1}, {"is_member": 1}]
 )
 def test_a_damaged_entry_is_refused(change: dict[str, object]) -> None:
-    text = json.dumps({**json.loads(encode_node(M1)), **change}).encode()
+    text = json.dumps({**json.loads(encode_node_info(M1)), **change}).encode()
     with pytest.raises(PeerError):
-        decode_node(text)
+        decode_node_info(text)
     with pytest.raises(PeerError):
         decode_nodes(b"[" + text + b"]")
 
@@ -73,7 +66,7 @@ def test_a_damaged_entry_is_refused(change: dict[str, object]) -> None:
 @given(st.binary(max_size=100))
 def test_no_bytes_are_taken_for_an_entry(text: bytes) -> None:
     with pytest.raises(PeerError):
-        decode_node(text)
+        decode_node_info(text)
 
 
 @played

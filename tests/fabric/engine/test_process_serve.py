@@ -18,7 +18,8 @@ from garrison.fabric.engine.process_serve import EngineState
 from garrison.fabric.identity.certificates import derive_authority
 from garrison.fabric.lease_store import Lease
 from garrison.fabric.link import BucketEntry, CaughtUp
-from garrison.fabric.presence_store import NodeInfo, Presence
+from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.presence_store import Presence
 from garrison.ground.clock import SystemClock
 from garrison.ground.entropy import SystemEntropy
 from garrison.ground.errors import ConfigError, FabricError

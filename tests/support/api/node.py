@@ -27,17 +27,17 @@ from garrison.api.http.errors import ApiError
 from garrison.api.http.request import RequestHead
 from garrison.api.http.routes import Router
 from garrison.api.http.settings import ApiSettings, read_settings
-from garrison.api.ports import Api, NodeDetails
+from garrison.api.ports import Api
 from garrison.api.route_table import all_routes
 from garrison.api.ruleset.store import RulesetFiles
 from garrison.api.security import passwords
 from garrison.api.security.accounts_serve import Accounts
 from garrison.api.security.store import SecurityStore
-from garrison.cluster.status.known_nodes import KnownNode
 from garrison.config.home import Home
 from garrison.config.model import RulesetConfig
 from garrison.fabric.dispatcher import Gathered, gather_answers
 from garrison.fabric.link import NodeAway
+from garrison.fabric.node_info import NodeInfo
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, Fault, PeerError, Refused
 from garrison.ground.questions import TABLE, A, Question, answer_type, plain
@@ -101,13 +101,13 @@ class PlayedCluster:
     host_name: str = "mgr-a"
     cluster_name: str = "lab"
     is_cluster: bool = True
-    infos: list[NodeDetails] = field(
+    infos: list[NodeInfo] = field(
         default_factory=lambda: [
-            NodeDetails(name="node01", type="master", version="4.14.7", address="192.0.2.1"),
-            NodeDetails(name="node02", type="worker", version="4.14.7", address="192.0.2.2"),
+            NodeInfo(name="node01", type="master", version="4.14.7", address="192.0.2.1"),
+            NodeInfo(name="node02", type="worker", version="4.14.7", address="192.0.2.2"),
         ]
     )
-    down: list[KnownNode] = field(default_factory=list)
+    down: list[NodeInfo] = field(default_factory=list)
     answers: dict[str, Any] = field(default_factory=dict)
     """Question or command -> the answer, or an exception."""
     asked: list[tuple[str, str, dict[str, Any]]] = field(default_factory=list)
@@ -125,10 +125,10 @@ class PlayedCluster:
     def host_of(self, node: str) -> str:
         return f"host-of-{node}"
 
-    def nodes(self) -> Sequence[NodeDetails]:
+    def nodes(self) -> Sequence[NodeInfo]:
         return self.infos
 
-    def absent(self) -> Sequence[KnownNode]:
+    def absent(self) -> Sequence[NodeInfo]:
         return self.down
 
     async def ask(self, node: str, question: Question[A]) -> A:

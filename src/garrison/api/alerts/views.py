@@ -15,7 +15,7 @@ from garrison.api.http.envelope import result_texts
 from garrison.api.http.errors import failure
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.cluster.status.known_nodes import KnownNode
+from garrison.fabric.node_info import NodeInfo
 from garrison.ground.errors import FabricError, GarrisonError
 from garrison.search import merge
 from garrison.search.lines import alert_of
@@ -67,7 +67,7 @@ def nodes_of(call: Call, api: Api) -> tuple[list[str], Missing]:
     return [call["node"]], {}
 
 
-def _down(node: KnownNode) -> str:
+def _down(node: NodeInfo) -> str:
     since = f" since {_moment(node.left_at)}" if node.left_at else ""
     return (
         f"the node is down{since}, and its alerts are missing here: start it, or remove it for good with "

@@ -4,21 +4,20 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Any
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.parsed_files import PARSED
 from garrison.analysis.program import Program
 from garrison.analysis.source import Source
-from garrison.api.ports import NodeDetails
 from garrison.api.questions import ChangeSharedFile, RunLogTest
 from garrison.api.ruleset.items import malformed_line
 from garrison.cluster import roles as membership
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.journal.commands import JournalCommands
-from garrison.cluster.status.known_nodes import KnownNode
 from garrison.fabric.dispatcher import handler
+from garrison.fabric.node_info import NodeInfo
 from garrison.ground.errors import Fault, PeerError, Refused, RuleError
 from garrison.ground.garbage import no_collection
 from garrison.ground.log import printable
@@ -61,24 +60,16 @@ class ApiCluster:
         live = self._parts.presence.nodes()
         return next((info.host_name for info in live if info.name == node and info.host_name), node)
 
-    def nodes(self) -> Sequence[NodeDetails]:
+    def nodes(self) -> Sequence[NodeInfo]:
         """The live nodes, the master first. Without a cluster, only this node."""
         holder = self._parts.lease.holder()
         live = membership.in_listing_order(self._parts.presence.nodes(), holder)
         return [
-            NodeDetails(
-                name=info.name,
-                type=membership.effective_type(info.name, holder) if self.is_cluster else "master",
-                version=info.version,
-                address=info.address,
-                agent_port=info.agent_port,
-                serves_agents=info.most_agents != 0,
-                can_enroll=info.can_enroll,
-            )
+            replace(info, type=membership.effective_type(info.name, holder) if self.is_cluster else "master")
             for info in live
         ]
 
-    def absent(self) -> Sequence[KnownNode]:
+    def absent(self) -> Sequence[NodeInfo]:
         """The nodes that belong to the cluster but do not run."""
         return self._parts.known_nodes.absent()
 

@@ -9,23 +9,23 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Sequence
 
-from garrison.api.ports import NodeDetails
 from garrison.config.sections.checks import is_host
+from garrison.fabric.node_info import NodeInfo
 
 
-def fallbacks(nodes: Sequence[NodeDetails], first: str, port: int) -> tuple[str, ...]:
+def fallbacks(nodes: Sequence[NodeInfo], first: str, port: int) -> tuple[str, ...]:
     """The addresses of the nodes that serve agents on `port`, without `first`. `nodes` has the master in front."""
     found = {plain(node.address): node.address for node in reversed(nodes) if _is_usable(node, port)}
     found.pop(plain(first), None)
     return tuple(found.values())
 
 
-def on_other_ports(nodes: Sequence[NodeDetails], port: int) -> list[str]:
+def on_other_ports(nodes: Sequence[NodeInfo], port: int) -> list[str]:
     """Names of the nodes that serve agents on other ports, because an agent's package takes one port for all nodes."""
     return [node.name for node in nodes if node.serves_agents and node.agent_port != port]
 
 
-def _is_usable(node: NodeDetails, port: int) -> bool:
+def _is_usable(node: NodeInfo, port: int) -> bool:
     """True when other hosts can use the node's address. An address with a zone (`%eth0`) works on one host only."""
     return (
         node.serves_agents and node.agent_port == port and is_host(node.address) and "%" not in node.address

@@ -12,8 +12,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from garrison.api.enrollment.fallbacks import plain
-from garrison.api.ports import NodeDetails
 from garrison.api.questions import CertificateCheck
+from garrison.fabric.node_info import NodeInfo
 
 MAX_TEXT = 1 << 16
 """Length of a node's certificates. Half of it refuses more long chains; twice as long allows longer commands."""
@@ -50,7 +50,7 @@ class EnrollmentTrust:
 
 
 def trust(
-    nodes: Sequence[NodeDetails], addresses: Sequence[str], answers: Mapping[str, CertificateCheck]
+    nodes: Sequence[NodeInfo], addresses: Sequence[str], answers: Mapping[str, CertificateCheck]
 ) -> EnrollmentTrust:
     """The certificates for agents that may enroll at any of `addresses`. `answers` are by node."""
     found: dict[str, None] = {}
@@ -63,7 +63,7 @@ def trust(
     return EnrollmentTrust(certificates="".join(found)) if found else EnrollmentTrust(reason="nobody")
 
 
-def _possible_nodes(nodes: Sequence[NodeDetails], address: str) -> list[NodeDetails]:
+def _possible_nodes(nodes: Sequence[NodeInfo], address: str) -> list[NodeInfo]:
     """The nodes that may answer an agent that enrolls at the address."""
     owners = [node for node in nodes if plain(node.address) == plain(address)]
     return [node for node in owners or nodes if node.can_enroll]

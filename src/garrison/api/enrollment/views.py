@@ -15,8 +15,9 @@ from garrison.api.http.envelope import result_texts
 from garrison.api.http.errors import failure
 from garrison.api.http.routes import Call
 from garrison.api.nodes.cluster_views import demand_on_all_nodes
-from garrison.api.ports import Api, NodeDetails
+from garrison.api.ports import Api
 from garrison.api.questions import CheckCertificate, EnrollmentAccess, ReachAddress, ShowEnrollment
+from garrison.fabric.node_info import NodeInfo
 from garrison.ground.questions import plain
 from garrison.registry.model import Agent
 
@@ -89,7 +90,7 @@ def _password(body: Mapping[str, Any], known: EnrollmentAccess, reveals: bool) -
     return password
 
 
-def _fallback_nodes(call: Call, api: Api, *, is_wanted: bool) -> Sequence[NodeDetails]:
+def _fallback_nodes(call: Call, api: Api, *, is_wanted: bool) -> Sequence[NodeInfo]:
     """The nodes whose addresses the agent gets as fallbacks. The caller needs the right to see all nodes."""
     if not is_wanted or not api.cluster.is_cluster:
         return ()

@@ -11,7 +11,7 @@ from garrison.api.http.listing import list_page, shape_of
 from garrison.api.http.parameters import list_options
 from garrison.api.http.routes import Call, Handler
 from garrison.api.nodes.node_views import Answer, node_facts, reload_item
-from garrison.api.ports import Api, NodeDetails
+from garrison.api.ports import Api
 from garrison.api.questions import (
     DigestRuleset,
     ReloadManager,
@@ -21,6 +21,7 @@ from garrison.api.questions import (
     ValidateConfiguration,
 )
 from garrison.cluster.questions.nodes import NodeHealth, ShowHealth, SyncPeriod
+from garrison.fabric.node_info import NodeInfo
 from garrison.ground.errors import FabricError
 from garrison.ground.questions import A, Question
 
@@ -34,7 +35,7 @@ RESTART = "cluster:read cluster:restart"
 SHAPE_OF_NODES = shape_of(["name", "type", "version", "ip", "node_type", "status"], ident="name")
 
 
-def _chosen_nodes(call: Call, api: Api, actions: str, failures: Failures) -> list[NodeDetails]:
+def _chosen_nodes(call: Call, api: Api, actions: str, failures: Failures) -> list[NodeInfo]:
     """The nodes of `nodes_list`, or all nodes, on which the caller has every right in `actions`; by name."""
     nodes = {each.name: each for each in sorted(api.cluster.nodes(), key=lambda each: each.name)}
     names: Sequence[str] = sorted(call["nodes_list"]) or list(nodes)

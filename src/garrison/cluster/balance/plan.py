@@ -13,6 +13,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from garrison.fabric.node_info import NodeInfo
+
 EVENTS_SHARE = 1 / 3
 """Part of the load that comes from events. Halved, nodes with busy agents stay loaded; doubled, a burst of events moves
 more agents."""
@@ -26,16 +28,6 @@ MIN_MEAN_AGENTS = 10
 doubled, small clusters ignore their events."""
 
 _SLACK = 1e-9
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class NodeLoad:
-    """The load of a node, and how many more agents it can serve."""
-
-    name: str
-    agents: int
-    events_per_s: float = 0.0
-    room: int = 1 << 30
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,7 +55,7 @@ class BalancePlan:
     is_balanced: bool
 
 
-def loads(nodes: Sequence[NodeLoad]) -> dict[str, float]:
+def loads(nodes: Sequence[NodeInfo]) -> dict[str, float]:
     """Return node -> load in agents. The loads add up to the number of agents."""
     agents = sum(node.agents for node in nodes)
     events = sum(node.events_per_s for node in nodes)
@@ -96,7 +88,7 @@ def is_within(found: Mapping[str, float], tolerance: float) -> bool:
 
 
 def plan(
-    nodes: Sequence[NodeLoad], candidates: Mapping[str, Sequence[str]], settings: BalanceSettings
+    nodes: Sequence[NodeInfo], candidates: Mapping[str, Sequence[str]], settings: BalanceSettings
 ) -> BalancePlan:
     """Return the moves for now. `candidates` has the agents that may move, by node, the preferred ones first."""
     found = loads(nodes)
@@ -108,7 +100,7 @@ def plan(
 
 
 def _counts(
-    nodes: Sequence[NodeLoad],
+    nodes: Sequence[NodeInfo],
     candidates: Mapping[str, Sequence[str]],
     found: Mapping[str, float],
     settings: BalanceSettings,

@@ -8,22 +8,14 @@ from dataclasses import dataclass, replace
 
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.balance import state as batches
-from garrison.cluster.balance.plan import (
-    BalancePlan,
-    BalanceSettings,
-    Move,
-    NodeLoad,
-    loads,
-    plan,
-    spread,
-    unevenness,
-)
+from garrison.cluster.balance.plan import BalancePlan, BalanceSettings, Move, loads, plan, spread, unevenness
 from garrison.cluster.balance.state import REFUSED_FOR_S, AgentPlacement, BalanceState, Health
 from garrison.cluster.drain.store import DrainMarks
 from garrison.cluster.questions.failover import PlannedShare, RebalancePreview, RebalanceProgress
 from garrison.config.model import BalanceConfig
 from garrison.fabric.lease_store import Lease
-from garrison.fabric.presence_store import NodeInfo, Presence
+from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.presence_store import Presence
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, Refused
 from garrison.ground.tasks import Stop, every
@@ -47,8 +39,6 @@ balancing takes longer."""
 RECONNECT_SINCE = "v4.3.0"
 """Agents from this version on reconnect when they are asked to."""
 
-UNKNOWN_ROOM = 10_000
-"""Free places that a node of an earlier release is assumed to have, because it does not report them."""
 
 MoveAgents = Callable[[str, Sequence[str], float], Awaitable[Collection[str]]]
 """(node, agents, time that it refuses them) -> the agents that were connected and were asked to leave."""
@@ -218,10 +208,8 @@ class Balancer:
             healthy_for_s=self._clock.monotonic() - self._trouble_at,
         )
 
-    def _nodes(self) -> list[NodeLoad]:
-        found = [
-            _load_of(node_info) for node_info in self._deps.presence.nodes() if node_info.most_agents != 0
-        ]
+    def _nodes(self) -> list[NodeInfo]:
+        found = [node_info for node_info in self._deps.presence.nodes() if node_info.serves_agents]
         return sorted(found, key=lambda node: node.name)
 
     def _place_of(self, agent: str) -> AgentPlacement | None:
@@ -264,17 +252,10 @@ class Balancer:
         )
 
 
-def share_of(node: NodeLoad, made: BalancePlan) -> PlannedShare:
+def share_of(node: NodeInfo, made: BalancePlan) -> PlannedShare:
     """Return a node's part of the plan for tools."""
     gives = sum(move.node == node.name for move in made.moves)
     return PlannedShare(node.agents, node.events_per_s, round(made.loads[node.name], 1), node.name, gives)
-
-
-def _load_of(node_info: NodeInfo) -> NodeLoad:
-    room = UNKNOWN_ROOM if node_info.most_agents < 0 else max(0, node_info.most_agents - node_info.agents)
-    return NodeLoad(
-        name=node_info.name, agents=node_info.agents, events_per_s=node_info.events_per_s, room=room
-    )
 
 
 def _preference(status: AgentStatus) -> tuple[bool, float, str]:

@@ -4,12 +4,13 @@ agents."""
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.drain.plan import NeighborNode, blocker
+from garrison.cluster.drain.plan import blocker
 from garrison.cluster.drain.serve import Draining
 from garrison.cluster.drain.store import DrainMark, DrainMarks
 from garrison.cluster.questions.failover import (
@@ -23,13 +24,10 @@ from garrison.cluster.questions.failover import (
 )
 from garrison.fabric.dispatcher import handler
 from garrison.fabric.link import NodeAway
-from garrison.fabric.presence_store import NodeInfo
+from garrison.fabric.node_info import NodeInfo
 from garrison.ground.clock import Clock
 from garrison.ground.errors import Refused
 from garrison.ground.log import ClusterAdapter
-
-UNKNOWN_ROOM = 10_000
-"""Free places that a node of an earlier release is assumed to have, because it does not report them."""
 
 NOT_SERVING = "it serves no agents (no <remote> block)"
 DRAINED = "it is drained"
@@ -37,20 +35,14 @@ DRAINED = "it is drained"
 log = ClusterAdapter("Drain", "Main")
 
 
-def neighbor_of(node_info: NodeInfo, marks: Mapping[str, DrainMark]) -> NeighborNode:
-    """Return the free places of a node, and why it is closed."""
+def _as_neighbor(node_info: NodeInfo, marks: Mapping[str, DrainMark]) -> NodeInfo:
     closed = node_info.closed or (DRAINED if node_info.name in marks else "")
-    if node_info.most_agents == 0:
-        closed = NOT_SERVING
-    room = UNKNOWN_ROOM if node_info.most_agents < 0 else max(0, node_info.most_agents - node_info.agents)
-    return NeighborNode(name=node_info.name, closed=closed, room=room)
+    return dataclasses.replace(node_info, closed=closed if node_info.serves_agents else NOT_SERVING)
 
 
-def neighbors(
-    node_infos: Sequence[NodeInfo], marks: Mapping[str, DrainMark], without: str
-) -> list[NeighborNode]:
-    """Return all nodes except `without`."""
-    return [neighbor_of(node_info, marks) for node_info in node_infos if node_info.name != without]
+def neighbors(node_infos: Sequence[NodeInfo], marks: Mapping[str, DrainMark], without: str) -> list[NodeInfo]:
+    """Return all nodes except `without`. Drained nodes and nodes without an agent port count as closed."""
+    return [_as_neighbor(node_info, marks) for node_info in node_infos if node_info.name != without]
 
 
 class DrainCommands:
@@ -78,7 +70,7 @@ class DrainCommands:
             if node_info is None:
                 known = ", ".join(sorted(node_infos))
                 raise Refused(f"Node {node!r} is not alive: these are: {known}", 1730)
-            if node_info.most_agents == 0:
+            if not node_info.serves_agents:
                 raise Refused(f"{node} {NOT_SERVING.removeprefix('it ')}: there is nothing to drain", 1000)
             why = blocker(node_info.agents, neighbors(tuple(node_infos.values()), self._marks.all(), node))
             if why is not None and not is_forced:

@@ -13,6 +13,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from garrison.fabric.node_info import NodeInfo
+
 BATCH_OF_NEIGHBOR = 25
 """Agents per batch for each node that accepts agents. Halved, a drain takes twice as long; doubled, agents wait longer
 for their new node."""
@@ -38,16 +40,7 @@ MAX_STRAYED = 1000
 them; doubled, the state needs more memory."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class NeighborNode:
-    """Another node. `closed` says why it accepts no agents; `room` is its number of free places."""
-
-    name: str
-    closed: str = ""
-    room: int = 0
-
-
-def blocker(agents: int, neighbors: Sequence[NeighborNode]) -> str | None:
+def blocker(agents: int, neighbors: Sequence[NodeInfo]) -> str | None:
     """Return why these nodes cannot take `agents` agents; None when they can."""
     if not neighbors:
         return "no other node is alive that could take its agents"
@@ -55,7 +48,7 @@ def blocker(agents: int, neighbors: Sequence[NeighborNode]) -> str | None:
     if not takers:
         summary = "; ".join(f"{neighbor.name}: {neighbor.closed}" for neighbor in neighbors)
         return f"no other node takes agents now ({summary})"
-    room = sum(max(0, neighbor.room) for neighbor in takers)
+    room = sum(neighbor.room for neighbor in takers)
     if room < agents:
         names = ", ".join(neighbor.name for neighbor in takers)
         return f"it has {agents} agents, and the others ({names}) have room for {room}"
@@ -70,7 +63,7 @@ class DrainView:
     now: float
     here: Sequence[str]
     arrived: Collection[str]
-    neighbors: Sequence[NeighborNode]
+    neighbors: Sequence[NodeInfo]
     is_forced: bool = False
 
 
@@ -149,4 +142,4 @@ def _size(view: DrainView, drain_state: DrainState) -> int:
         return size
     here = set(view.here)
     gone = sum(agent not in here for agent in drain_state.asked)
-    return max(0, min(size, sum(max(0, taker.room) for taker in takers) - gone))
+    return max(0, min(size, sum(taker.room for taker in takers) - gone))

@@ -6,9 +6,10 @@ import logging
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from garrison.cluster.drain.plan import DrainState, DrainView, NeighborNode, next_batch
+from garrison.cluster.drain.plan import DrainState, DrainView, next_batch
 from garrison.cluster.drain.store import DrainMarks
 from garrison.cluster.questions.failover import DrainPhase, DrainProgress
+from garrison.fabric.node_info import NodeInfo
 from garrison.ground.clock import Clock
 from garrison.ground.tasks import Stop, every
 
@@ -43,7 +44,7 @@ class Draining:
         clock: Clock,
         *,
         node_of: Callable[[str], str | None],
-        neighbors: Callable[[], Sequence[NeighborNode]],
+        neighbors: Callable[[], Sequence[NodeInfo]],
         set_draining: Callable[[bool], None],
         is_flushed: Callable[[], bool],
     ) -> None:

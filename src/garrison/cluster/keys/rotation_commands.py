@@ -20,7 +20,7 @@ from garrison.cluster.questions.members import (
 )
 from garrison.fabric.dispatcher import handler
 from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
-from garrison.fabric.presence_store import NodeInfo
+from garrison.fabric.node_info import NodeInfo
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import EngineAway, FabricError, Refused

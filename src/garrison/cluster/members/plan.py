@@ -15,9 +15,9 @@ from typing import Annotated, Protocol
 
 from msgspec import Meta
 
-from garrison.cluster import roles as membership
 from garrison.config.sections.checks import is_host
 from garrison.fabric.engine.conf import MAX_MEMBERS, replicas
+from garrison.fabric.node_info import NodeInfo
 from garrison.fabric.records import Author, decode_record, encode_record
 from garrison.ground.errors import PeerError, Refused
 
@@ -90,13 +90,6 @@ def tolerated_losses(count: int) -> int:
 # -- planned changes ---------------------------------------------------------
 
 
-class MemberCandidate(membership.LiveNode, Protocol):
-    """The facts about a live node that a plan uses."""
-
-    @property
-    def is_member(self) -> bool: ...
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MemberChange:
     """Addresses to add, and nodes to remove (by name or address)."""
@@ -122,7 +115,7 @@ class MemberPlan:
 
 
 def plan_change(
-    change: MemberChange, present: Addresses, node_infos: Sequence[MemberCandidate], master: str | None
+    change: MemberChange, present: Addresses, node_infos: Sequence[NodeInfo], master: str | None
 ) -> MemberPlan:
     """Return the plan; `Refused` with the remedy when it is not possible."""
     names = {node_info.address: node_info.name for node_info in node_infos}
@@ -166,7 +159,7 @@ _FROM_ONE = (
 )
 
 
-def _member_of(word: str, present: Addresses, node_infos: Sequence[MemberCandidate]) -> str:
+def _member_of(word: str, present: Addresses, node_infos: Sequence[NodeInfo]) -> str:
     if word in present:
         return word
     for node_info in node_infos:
@@ -237,7 +230,7 @@ Step = Replicate | TakeOut | Wait
 
 def next_step(
     wanted: Addresses,
-    node_infos: Sequence[MemberCandidate],
+    node_infos: Sequence[NodeInfo],
     streams: Sequence[EngineStream],
     peers: Sequence[EnginePeer] | None,
 ) -> Step | None:

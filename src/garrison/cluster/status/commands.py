@@ -22,12 +22,11 @@ from garrison.cluster.questions.status import (
 )
 from garrison.cluster.status import health
 from garrison.cluster.status.health import ClusterView, MemberView, NodeView
-from garrison.cluster.status.known_nodes import KnownNode
 from garrison.cluster.status.lost_agents import losses_of
 from garrison.cluster.status.report import NodeReport, shortened
 from garrison.fabric.client import EngineLink
 from garrison.fabric.dispatcher import handler
-from garrison.fabric.presence_store import NodeInfo
+from garrison.fabric.node_info import NodeInfo
 from garrison.fabric.terms import read_terms
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, Refused
@@ -168,7 +167,7 @@ def status_answer(view: ClusterView, statuses: Iterable[AgentStatus], known: int
     )
 
 
-def _down(node: KnownNode) -> NodeView:
+def _down(node: NodeInfo) -> NodeView:
     """Return the view of a node that does not run."""
     return NodeView(
         name=node.name,

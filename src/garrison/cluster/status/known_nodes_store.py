@@ -6,21 +6,15 @@ import logging
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from garrison.cluster.status.known_nodes import (
-    KnownNode,
-    absent,
-    changed,
-    decode_node,
-    decode_nodes,
-    encode_node,
-    encode_nodes,
-)
+from garrison.cluster.status.known_nodes import absent, changed, decode_nodes
 from garrison.fabric.link import BucketEntry, CaughtUp, ClusterLink
+from garrison.fabric.node_info import NodeInfo, decode_node_info, encode_node_info
 from garrison.fabric.presence_store import Presence
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, PeerError, StoreError
 from garrison.ground.files import write_atomic
 from garrison.ground.log import printable
+from garrison.ground.questions import encode
 from garrison.ground.tasks import Stop, every, follow
 
 log = logging.getLogger(__name__)
@@ -42,14 +36,14 @@ class KnownNodes:
         self._clock = clock
         self._copy = copy
         self._is_master = is_master
-        self._known: dict[str, KnownNode] = {}
+        self._known: dict[str, NodeInfo] = {}
         self._is_caught_up = False
 
-    def all(self) -> Mapping[str, KnownNode]:
+    def all(self) -> Mapping[str, NodeInfo]:
         """Return name -> node."""
         return self._known
 
-    def absent(self) -> tuple[KnownNode, ...]:
+    def absent(self) -> tuple[NodeInfo, ...]:
         """Return the nodes of the cluster that do not run, by name."""
         return absent(self._known, (node_info.name for node_info in self._presence.nodes()))
 
@@ -74,7 +68,7 @@ class KnownNodes:
         try:
             bucket = await self._link.bucket(BUCKET)
             for node in changed(self._known, self._presence.nodes(), at):
-                await bucket.put(node.name, encode_node(node))
+                await bucket.put(node.name, encode_node_info(node))
                 self._known[node.name] = node
         except FabricError as error:
             log.debug("known nodes are written later: %s", error)
@@ -85,7 +79,7 @@ class KnownNodes:
         await follow(self._clock, self._follow, stop, name="known nodes")
 
     async def _follow(self, stop: Stop) -> None:
-        fresh: dict[str, KnownNode] = {}
+        fresh: dict[str, NodeInfo] = {}
         bucket = await self._link.bucket(BUCKET)
         async for change in bucket.watch(stop):
             if isinstance(change, CaughtUp):
@@ -98,9 +92,9 @@ class KnownNodes:
             if self._is_caught_up:
                 self._write_copy()
 
-    def _apply(self, entry: BucketEntry, fresh: dict[str, KnownNode]) -> None:
+    def _apply(self, entry: BucketEntry, fresh: dict[str, NodeInfo]) -> None:
         try:
-            node = decode_node(entry.value)
+            node = decode_node_info(entry.value)
         except PeerError as error:
             log.warning("Known node %s ignored: %s", printable(entry.key), error.reason)
             return
@@ -117,6 +111,6 @@ class KnownNodes:
 
     def _write_copy(self) -> None:
         try:
-            write_atomic(self._copy, encode_nodes(list(self._known.values())), durable=False)
+            write_atomic(self._copy, encode(list(self._known.values())), durable=False)
         except StoreError as error:
             log.debug("the copy of the known nodes is not written: %s", error)

@@ -1,0 +1,75 @@
+"""A node of the cluster: the one type for the list of live nodes, the known nodes, the planners and the API. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Annotated
+
+from msgspec import Meta, to_builtins
+
+from garrison.ground.errors import PeerError
+from garrison.ground.questions import decode, encode
+
+UNKNOWN_ROOM = 10_000
+"""Free places that a node of an earlier release is assumed to have, because it does not report them."""
+
+MAX_TEXT = 256
+"""Characters of a text. Halved, long host names are refused; doubled, a faulty entry can be longer."""
+
+_Text = Annotated[str, Meta(max_length=MAX_TEXT)]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeInfo:
+    """The data of a node. `instance` distinguishes two processes with one name. Times are seconds since 1970."""
+
+    name: Annotated[str, Meta(min_length=1, max_length=MAX_TEXT)]
+    address: _Text
+    type: _Text = "worker"
+    """`master` for a candidate. The API's list of nodes has the present role here."""
+    instance: _Text = ""
+    version: _Text = ""
+    joined_at: float = 0.0
+    refreshed_at: float = 0.0
+    agents: int = 0
+    agent_port: int = 1514
+    enroll_port: int = 1515
+    can_enroll: bool = True
+    is_member: bool = False
+    config_digest: _Text = ""
+    closed: _Text = ""
+    """The reason why the node accepts no agents; empty when it does."""
+    most_agents: int = -1
+    """The number of agents that it can serve; 0 for a node that serves none, -1 when it is unknown."""
+    events_per_s: float = 0.0
+    host_name: _Text = ""
+    kept_agents: int = 0
+    """The number of agents that the node keeps from an engine that lost them."""
+    protocol: int = 1
+    """The node's `version.NODE_PROTOCOL`. Older nodes without this member use 1."""
+    left_at: Annotated[float, Meta(ge=0)] = 0.0
+    """The time when a known node left the list of live nodes; 0 while it runs."""
+
+    @property
+    def serves_agents(self) -> bool:
+        """False when the node has no agent port at all."""
+        return self.most_agents != 0
+
+    @property
+    def room(self) -> int:
+        """The number of further agents that the node can serve."""
+        return UNKNOWN_ROOM if self.most_agents < 0 else max(0, self.most_agents - self.agents)
+
+
+def encode_node_info(node_info: NodeInfo) -> bytes:
+    """The entry's text."""
+    return encode(node_info)
+
+
+def decode_node_info(text: bytes) -> NodeInfo:
+    """The node; `PeerError` for a member of another type or with control characters. Unknown members are ignored."""
+    node_info = decode(text, NodeInfo)
+    for name, value in to_builtins(node_info).items():
+        if isinstance(value, str) and not value.isprintable():
+            raise PeerError(f"a node's data with control characters in its member '{name}'")
+    return node_info
