@@ -151,7 +151,7 @@ class SimNode:
             dispatcher=self.dispatcher,
             members=lambda: config.cluster.nodes, home=self.home, config=config, host_name="sim", link=self.link,
             lease=self.lease, presence=self.presence, registry=self.registry, status_table=self.status_table, shared=self.shared,
-            drains=self.drains, known_nodes=self.known_nodes, agents=self.agents, reload=_nothing, status=dict, end=self.stop.set,
+            drains=self.drains, known_nodes=self.known_nodes, agents=self.agents, reload=_nothing, status=dict,
         )  # type: ignore[arg-type]  # fmt: skip
         self.dispatcher.add(
             NodeCommands(self.deps),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import logging
 from contextlib import redirect_stdout
 from pathlib import Path
 
@@ -20,7 +21,16 @@ from tests.support.wait import until
 def idle_node(folder: Path) -> Node:
     home = Home(folder / "m1")
     assert main(["init", "manager", "--home", str(home.root), "--node-name", "m1", "--key", "k" * 32]) == 0
-    return Node(home, load_manager(home), SystemClock(), SeededEntropy())
+    before = {
+        log: set(log.handlers)
+        for log in map(logging.getLogger, ("garrison", "garrison.api", "garrison.clusterlog"))
+    }
+    node = Node(home, load_manager(home), SystemClock(), SeededEntropy())
+    for log, kept in before.items():  # later tests must not write to this node's logs
+        for added in set(log.handlers) - kept:
+            log.removeHandler(added)
+            added.close()
+    return node
 
 
 def printed_by(folder: Path, *words: str) -> str:

@@ -46,7 +46,6 @@ class CommandDependencies:
     agents: ConnectedAgents | None
     reload: Callable[[], Awaitable[ReloadOutcome]]
     status: Callable[[], OwnStatus]
-    end: Callable[[], None]
 
     def agent(self, identity: str) -> Agent:
         """Return the registered agent; `Refused` when there is none."""

@@ -1,4 +1,4 @@
-"""Commands about this node and the list of nodes: roles, health, stop and reload."""
+"""Commands about this node and the list of nodes: roles, health and reload."""
 
 from __future__ import annotations
 
@@ -21,16 +21,14 @@ from garrison.cluster.questions.nodes import (
     ShowHealth,
     ShowOwnStatus,
     ShowRole,
-    StopNode,
 )
 from garrison.fabric.dispatcher import handler
 from garrison.fabric.node_info import NodeInfo
 from garrison.ground.errors import Refused
-from garrison.ground.questions import Acknowledged
 
 
 class NodeCommands:
-    """Answers questions about nodes, and stops or reloads this one."""
+    """Answers questions about nodes, and reloads this one."""
 
     def __init__(self, deps: CommandDependencies) -> None:
         self._deps = deps
@@ -52,11 +50,6 @@ class NodeCommands:
     @handler
     async def _status(self, asked: ShowOwnStatus) -> OwnStatus:
         return self._deps.status()
-
-    @handler
-    async def _stop(self, asked: StopNode) -> Acknowledged:
-        self._deps.end()
-        return Acknowledged()
 
     @handler
     async def _reload(self, asked: ReloadNode) -> ReloadOutcome:

@@ -46,7 +46,6 @@ def command_dependencies(node: Node) -> CommandDependencies:
         agents=node.agents,
         reload=node.config_reload.reload,
         status=node.status.status,
-        end=node.stop.set,
     )
 
 

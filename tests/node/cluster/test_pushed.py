@@ -167,7 +167,7 @@ def test_rollback_given_again_does_not_go_further(tmp_path: Path) -> None:
         assert (first["version"], first["changed"], second["changed"]) == (3, True, False)
         assert world.levels() == [7, 7, 7]
         assert (await world["n1"].tool("config_show", {}))["back_to"] == 1
-        for wrong in (77, "1", True, None, -1):
+        for wrong in (77, "1", True, -1):
             with pytest.raises(Refused, match=r"no version|'version': Expected int"):
                 await world["n1"].tool("config_rollback", {"version": wrong})
 

@@ -8,7 +8,7 @@ from typing import Annotated
 from msgspec import Struct
 
 from garrison.cluster.balance.proxy_conf import BalancedNode
-from garrison.ground.questions import Acknowledged, PlainNames, Question, Via, row, text_limit
+from garrison.ground.questions import PlainNames, Question, Via, row, text_limit
 
 
 class NodeRole(Struct, frozen=True):
@@ -80,11 +80,6 @@ class OwnStatus(Struct, kw_only=True, frozen=True):
 @row("status", Via.SOCKET)
 class ShowOwnStatus(Question[OwnStatus], frozen=True):
     """Return the status of the asked node."""
-
-
-@row("stop", Via.SOCKET)
-class StopNode(Question[Acknowledged], frozen=True):
-    """Begin to stop the asked node."""
 
 
 class ReloadOutcome(Struct, frozen=True):

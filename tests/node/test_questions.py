@@ -1,0 +1,130 @@
+"""Both ends know every row of the table of questions, and each question arrives only on its own way."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter
+from collections.abc import Iterator
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+from msgspec import inspect
+
+from garrison.api.backend.answers_serve import answer_node
+from garrison.cluster.agent_commands import AgentCommands
+from garrison.cluster.questions.agents import AddAgent, ShowKeyLine
+from garrison.cluster.questions.status import ClockReading
+from garrison.fabric.dispatcher import HANDLERS, ApiEnvelope, ask_over
+from garrison.fabric.gateway import rights
+from garrison.ground.errors import PeerError, Refused
+from garrison.ground.questions import TABLE, Via, decode, encode
+from tests.support.idle_node import idle_node
+from tests.support.memory_fabric import Hub
+from tests.support.played import played
+from tests.support.questions import dependencies, kind_named
+
+SOURCE = Path(__file__).resolve().parents[2] / "src"
+TEXTS = {path: path.read_text("utf-8") for path in SOURCE.rglob("*.py")}
+for path, text in TEXTS.items():
+    if "\n@row(" in text:
+        import_module(".".join(path.relative_to(SOURCE).with_suffix("").parts))
+ROWS = {kind: each for kind, each in TABLE.items() if kind.__module__.startswith("garrison.")}
+PINNED = json.loads(Path(__file__).with_name("node_protocol.json").read_text())
+"""`WAY name` -> the members that nodes of this protocol version send to each other."""
+
+
+@played
+async def test_a_node_answers_every_row_under_a_name_of_its_own(tmp_path: Path) -> None:
+    node = idle_node(tmp_path)
+    assert node.gateway is not None
+    for via in Via:
+        served = node.gateway.served if via is Via.GATEWAY else node.dispatcher.served(via)
+        assert set(served.values()) == {kind for kind, each in ROWS.items() if via in each.via}
+    handlers = Counter(kind for method, kind in HANDLERS.items() if method.__module__.startswith("garrison."))
+    calls = Counter(each.call_name for each in ROWS.values() if Via.CALL in each.via)
+    assert {*handlers.values(), *calls.values()} == {1}
+
+
+def test_the_product_asks_every_row() -> None:
+    """A question is asked where it is built, or where its class is passed on."""
+    code = re.sub(
+        r"^(from \S+ import (\([^)]*\)|.*)|class .*| *case .*)",
+        "",
+        "\n".join(TEXTS.values()),
+        flags=re.MULTILINE,
+    )
+    asked = set(re.findall(r"\b([A-Z]\w+)\(", code)) | set(re.findall(r"(?:\(|, )([A-Z]\w+)(?=[,)])", code))
+    assert {kind.__name__ for kind in ROWS} - asked == set()
+
+
+def members(kind: inspect.Type, place: str) -> Iterator[tuple[str, bool]]:
+    """(place, is required) of each member within a type. Every struct must be frozen and ignore unknown members."""
+    match kind:
+        case inspect.StructType(cls) if not cls.__struct_config__.frozen or kind.forbid_unknown_fields:
+            pytest.fail(f"{cls.__name__} can change, or refuses the members of a later release")
+        case inspect.StructType(fields=fields) | inspect.DataclassType(fields=fields):
+            for each in fields:
+                yield f"{place}.{each.encode_name}", each.required
+                yield from members(each.type, f"{place}.{each.encode_name}")
+        case inspect.UnionType(parts) | inspect.TupleType(parts):
+            for part in parts:
+                yield from members(part, place)
+        case inspect.CollectionType(part) | inspect.DictType(_, part):
+            yield from members(part, place)
+        case inspect.CustomType(cls):
+            pytest.fail(f"{cls} at {place} cannot be decoded")
+
+
+def wire_forms() -> dict[str, dict[str, bool]]:
+    return {
+        f"{via.name} {each.call_name}": dict(
+            [*members(inspect.type_info(kind), "q"), *members(inspect.type_info(each.answer), "a")]
+        )
+        for kind, each in ROWS.items()
+        for via in each.via
+    }
+
+
+def test_nodes_of_one_protocol_version_understand_each_other() -> None:
+    """A member keeps its name, and a new one has a default. Any other change needs a new `NODE_PROTOCOL`."""
+    forms = wire_forms()
+    for name, line in PINNED.items():
+        known = set(line.split())
+        assert known <= forms[name].keys(), name
+        new = [place for place, is_required in forms[name].items() if is_required and place not in known]
+        assert [place for place in new if place.rpartition(".")[0] in {"q", "a", *known}] == [], name
+
+
+def test_a_restricted_node_may_call_no_command_of_the_tools() -> None:
+    assert {TABLE[kind_named(name, Via.CALL)].via for name in rights.CALLABLE} == {Via.CALL}
+
+
+@played
+async def test_another_node_cannot_send_a_command_of_the_tools() -> None:
+    hub = Hub()
+    deps = dependencies(hub.link("m1"))
+    deps.dispatcher.add(AgentCommands(deps))
+    with pytest.raises(Refused, match="Unknown command"):
+        await ask_over(hub.link("w1"), "m1", ShowKeyLine("001"))
+    with pytest.raises(Refused, match="not known"):
+        await answer_node(deps.dispatcher, encode(ApiEnvelope("agent_line", {"id": "001"})))
+
+
+@played
+async def test_the_limits_hold_for_a_question_of_the_own_node() -> None:
+    deps = dependencies(Hub().link("m1"))
+    deps.dispatcher.add(AgentCommands(deps))
+    with pytest.raises(Refused, match="'name': Expected str of length <= 256"):
+        await deps.dispatcher.run(AddAgent("x" * 257))
+
+
+@pytest.mark.parametrize(
+    "at",
+    [b"NaN", b"1e999", b"9" * 400, b"9" * 5000, b"true", b'"1"', b"[" * 100_000, b'"\xff"'],
+    ids=lambda at: repr(at[:8]),
+)
+def test_only_a_finite_number_is_a_number(at: bytes) -> None:
+    with pytest.raises(PeerError):
+        decode(b'{"at": %s}' % at, ClockReading)
