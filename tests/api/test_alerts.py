@@ -11,8 +11,8 @@ from typing import Any
 
 from msgspec import structs
 
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.fabric.link import NodeAway
-from garrison.fabric.node_info import NodeInfo
 from garrison.ground.errors import Refused
 from garrison.ground.query import AndCondition, Clause
 from garrison.search.live import AlertBatch

@@ -21,7 +21,7 @@ from garrison.cluster.status.health import ClusterView, MemberView
 from garrison.cluster.status.history import ClusterMinutes, History, HistoryReading, joined
 from garrison.cluster.status.lost_agents import losses_of
 from garrison.console.page_table import all_page_routes
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.fabric.terms import MasterTerm
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus, by_state

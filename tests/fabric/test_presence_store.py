@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from garrison.fabric.node_info import NodeInfo, decode_node_info, encode_node_info
+from garrison.fabric.identity.node_info import NodeInfo, decode_node_info, encode_node_info
 from garrison.ground.errors import PeerError
 
 

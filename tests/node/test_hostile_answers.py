@@ -13,7 +13,7 @@ from garrison.cluster.keys.worker_claims import may_take
 from garrison.cluster.questions.agents import AskOwnAgent
 from garrison.cluster.questions.nodes import FileHealth
 from garrison.fabric.dispatcher import ask_over
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.errors import FabricError, PeerError
 from garrison.ground.questions import decode
 from garrison.registry.statuses.model import AgentStatus

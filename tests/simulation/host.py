@@ -34,9 +34,9 @@ from garrison.cluster.status.known_nodes_store import KnownNodes
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.fabric.dispatcher import Dispatcher
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
 from garrison.fabric.lease_store import Lease
-from garrison.fabric.node_info import NodeInfo
 from garrison.fabric.presence_store import Presence
 from garrison.ground.tasks import Stop, TaskSet
 from garrison.node.agent_coordinator import AgentCoordinator

@@ -14,7 +14,7 @@ from garrison.api.security.accounts_serve import Accounts
 from garrison.cluster.journal.changes import Kind as Noted
 from garrison.config.home import Home
 from garrison.fabric.dispatcher import Gathered
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.clock import Clock
 from garrison.ground.errors import Fault, GarrisonError
 from garrison.ground.questions import A, Question

@@ -15,7 +15,7 @@ from garrison.cluster.admission.plan import Reason
 from garrison.cluster.balance.proxy_conf import BalancedNode
 from garrison.cluster.questions.agents import AgentDetails, ListedAgent
 from garrison.cluster.questions.nodes import FileHealth, ListedNode, NodeHealth, SyncPeriod
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
 from garrison.shared.sync import RoundReport

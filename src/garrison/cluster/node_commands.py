@@ -23,7 +23,7 @@ from garrison.cluster.questions.nodes import (
     ShowRole,
 )
 from garrison.fabric.dispatcher import handler
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.errors import Refused
 
 

@@ -11,8 +11,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
+from garrison.fabric.identity.node_info import NodeInfo, decode_node_info, encode_node_info
 from garrison.fabric.link import Bucket, BucketEntry, CaughtUp, ClusterLink
-from garrison.fabric.node_info import NodeInfo, decode_node_info, encode_node_info
 from garrison.ground import version
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, KeyTaken, PeerError, Refused, WrongRevision

@@ -12,7 +12,7 @@ from garrison.fabric.client import EngineLink
 from garrison.fabric.engine.conf import EngineSettings, inbox_of, replicas
 from garrison.fabric.engine.process_serve import Engine, find_binary
 from garrison.fabric.gateway.client import GatewayLink
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground import version
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy

@@ -8,7 +8,7 @@ import pytest
 
 from garrison.api.enrollment.trust import EnrollmentTrust, trust
 from garrison.api.questions import CertificateCheck
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 
 A, B = (f"-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n" for text in ("AAAA", "BBBB"))
 

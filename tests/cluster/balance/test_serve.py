@@ -19,7 +19,7 @@ from garrison.cluster.balance.state import (
     STEADY_AFTER_TROUBLE_S,
 )
 from garrison.config.model import BalanceConfig
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.errors import EngineAway
 from garrison.registry.statuses.model import AgentStatus
 from tests.support.clock import FakeClock

@@ -26,7 +26,7 @@ from garrison.cluster.drain.plan import (
 )
 from garrison.cluster.drain.serve import Draining
 from garrison.cluster.drain.store import DrainMark, DrainMarks, decode_mark, encode_mark
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.errors import PeerError
 from garrison.ground.tasks import Stop, start
 from tests.support.clock import FakeClock

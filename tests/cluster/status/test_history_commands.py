@@ -16,7 +16,7 @@ from garrison.cluster.questions.status import ListChanges
 from garrison.cluster.status.history import History, HistoryReading
 from garrison.cluster.status.history_commands import HistoryCommands
 from garrison.fabric.dispatcher import handler
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.errors import EngineAway, Refused
 from tests.support.clock import FakeClock
 from tests.support.memory_fabric import Hub

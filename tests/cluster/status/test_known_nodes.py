@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from garrison.cluster.status.known_nodes import MAX_KNOWN_NODES, absent, changed, decode_nodes
 from garrison.cluster.status.known_nodes_store import KnownNodes
-from garrison.fabric.node_info import NodeInfo, decode_node_info, encode_node_info
+from garrison.fabric.identity.node_info import NodeInfo, decode_node_info, encode_node_info
 from garrison.fabric.presence_store import ENTRY_S, Presence
 from garrison.ground.errors import PeerError
 from garrison.ground.questions import encode

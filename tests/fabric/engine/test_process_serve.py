@@ -16,9 +16,9 @@ from garrison.fabric.client import EngineLink
 from garrison.fabric.engine.conf import check_members
 from garrison.fabric.engine.process_serve import EngineState
 from garrison.fabric.identity.certificates import derive_authority
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.fabric.lease_store import Lease
 from garrison.fabric.link import BucketEntry, CaughtUp
-from garrison.fabric.node_info import NodeInfo
 from garrison.fabric.presence_store import Presence
 from garrison.ground.clock import SystemClock
 from garrison.ground.entropy import SystemEntropy

@@ -36,8 +36,8 @@ from garrison.api.security.store import SecurityStore
 from garrison.config.home import Home
 from garrison.config.model import RulesetConfig
 from garrison.fabric.dispatcher import Gathered, gather_answers
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.fabric.link import NodeAway
-from garrison.fabric.node_info import NodeInfo
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, Fault, PeerError, Refused
 from garrison.ground.questions import TABLE, A, Question, answer_type, plain

@@ -15,7 +15,7 @@ from garrison.api.http.envelope import result_texts
 from garrison.api.http.errors import failure
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.errors import FabricError, GarrisonError
 from garrison.search import merge
 from garrison.search.lines import alert_of

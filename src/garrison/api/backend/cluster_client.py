@@ -17,7 +17,7 @@ from garrison.cluster import roles as membership
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.journal.commands import JournalCommands
 from garrison.fabric.dispatcher import handler
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.errors import Fault, PeerError, Refused, RuleError
 from garrison.ground.garbage import no_collection
 from garrison.ground.log import printable

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from garrison.api.enrollment.fallbacks import plain
 from garrison.api.questions import CertificateCheck
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 
 MAX_TEXT = 1 << 16
 """Length of a node's certificates. Half of it refuses more long chains; twice as long allows longer commands."""

@@ -17,7 +17,7 @@ from garrison.api.http.routes import Call
 from garrison.api.nodes.cluster_views import demand_on_all_nodes
 from garrison.api.ports import Api
 from garrison.api.questions import CheckCertificate, EnrollmentAccess, ReachAddress, ShowEnrollment
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.questions import plain
 from garrison.registry.model import Agent
 

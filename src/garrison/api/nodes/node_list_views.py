@@ -21,7 +21,7 @@ from garrison.api.questions import (
     ValidateConfiguration,
 )
 from garrison.cluster.questions.nodes import NodeHealth, ShowHealth, SyncPeriod
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.errors import FabricError
 from garrison.ground.questions import A, Question
 

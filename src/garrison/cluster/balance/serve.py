@@ -13,8 +13,8 @@ from garrison.cluster.balance.state import REFUSED_FOR_S, AgentPlacement, Balanc
 from garrison.cluster.drain.store import DrainMarks
 from garrison.cluster.questions.failover import PlannedShare, RebalancePreview, RebalanceProgress
 from garrison.config.model import BalanceConfig
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.fabric.lease_store import Lease
-from garrison.fabric.node_info import NodeInfo
 from garrison.fabric.presence_store import Presence
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, Refused

@@ -23,8 +23,8 @@ from garrison.cluster.questions.failover import (
     UndrainOutcome,
 )
 from garrison.fabric.dispatcher import handler
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.fabric.link import NodeAway
-from garrison.fabric.node_info import NodeInfo
 from garrison.ground.clock import Clock
 from garrison.ground.errors import Refused
 from garrison.ground.log import ClusterAdapter

@@ -9,7 +9,7 @@ from typing import Protocol
 from garrison.cluster.drain.plan import DrainState, DrainView, next_batch
 from garrison.cluster.drain.store import DrainMarks
 from garrison.cluster.questions.failover import DrainPhase, DrainProgress
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.clock import Clock
 from garrison.ground.tasks import Stop, every
 

@@ -19,8 +19,8 @@ from garrison.cluster.questions.members import (
     UseKey,
 )
 from garrison.fabric.dispatcher import handler
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
-from garrison.fabric.node_info import NodeInfo
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import EngineAway, FabricError, Refused

@@ -17,7 +17,7 @@ from msgspec import Meta
 
 from garrison.config.sections.checks import is_host
 from garrison.fabric.engine.conf import MAX_MEMBERS, replicas
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.fabric.records import Author, decode_record, encode_record
 from garrison.ground.errors import PeerError, Refused
 

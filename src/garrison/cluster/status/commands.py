@@ -26,7 +26,7 @@ from garrison.cluster.status.lost_agents import losses_of
 from garrison.cluster.status.report import NodeReport, shortened
 from garrison.fabric.client import EngineLink
 from garrison.fabric.dispatcher import handler
-from garrison.fabric.node_info import NodeInfo
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.fabric.terms import read_terms
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, Refused

@@ -7,8 +7,8 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from garrison.cluster.status.known_nodes import absent, changed, decode_nodes
+from garrison.fabric.identity.node_info import NodeInfo, decode_node_info, encode_node_info
 from garrison.fabric.link import BucketEntry, CaughtUp, ClusterLink
-from garrison.fabric.node_info import NodeInfo, decode_node_info, encode_node_info
 from garrison.fabric.presence_store import Presence
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, PeerError, StoreError
