@@ -129,5 +129,6 @@ def answer_plainly(node: ApiNode) -> None:
         "job_request_piece": {},
         "job_start": Refused("no", 1000),
         "job_show": Refused("no", 404),
+        "test_output": {},
         "config_history": [],
     }

@@ -20,6 +20,7 @@ from garrison.cluster.status.commands import status_answer
 from garrison.cluster.status.health import ClusterView, MemberView
 from garrison.cluster.status.history import ClusterMinutes, History, HistoryReading, joined
 from garrison.cluster.status.lost_agents import losses_of
+from garrison.cluster.status.report import OutputStatus
 from garrison.console.page_table import all_page_routes
 from garrison.fabric.identity.node_info import NodeInfo
 from garrison.fabric.terms import MasterTerm
@@ -71,9 +72,14 @@ WITHOUT_M3 = view(
         MemberView(address="10.0.0.9", is_up=False),
     ),
 )
+OUTPUTS = tuple(
+    OutputStatus(name=state, kind="mail", target="a@b", state=state, lag_s=1e11)
+    for state in ("ok", "waiting", "behind", "failing")
+)
 SCENES = {
     "healthy": Scene(),
     "alone": Scene(view=view(node("m1"), cluster="", members=(), term=None, master_since=None)),
+    "outputs": Scene(view=view(node("m1", outputs=OUTPUTS), node("m2", answers=False))),
     "no agents": Scene(agents=0),
     "100,000 agents": Scene(agents=100_000, lost=60_000),
     "drained": Scene(

@@ -46,6 +46,8 @@ TOOLS = (
     "garrison cluster terms",
     "garrison cluster config history",
     "garrison check-config",
+    "garrison outputs list",
+    "garrison outputs test slack",
     "garrison balancer-config nginx",
     "cluster_control -l",
     "cluster_control -i",

@@ -13,6 +13,7 @@ import uvloop
 
 from garrison.alerts.rotation import ALERTS_JSON, Rotation
 from garrison.alerts.store import StreamStore, SystemDisk
+from garrison.cluster.status.report import OutputStatus
 from garrison.config.home import Home
 from garrison.config.outputs.model import OutputConfig
 from garrison.config.parse import parse_manager
@@ -20,7 +21,6 @@ from garrison.outputs.catalog import make_destination
 from garrison.outputs.connection_client import MakeDestination
 from garrison.outputs.delivery_serve import OutputDelivery
 from garrison.outputs.destination import OutputContext
-from garrison.outputs.status import OutputStatus
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.json_lines import read_rows
 

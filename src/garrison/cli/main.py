@@ -70,6 +70,10 @@ def _module(name: str) -> SubcommandModule:  # noqa: C901  one case for each com
             from garrison.cli.cluster import command as cluster
 
             return cluster
+        case "outputs":
+            from garrison.cli import outputs
+
+            return outputs
         case "import-home":
             from garrison.cli.backup import import_home
 
@@ -109,6 +113,7 @@ HELP = {
     "balancer-config": "print a load balancer configuration for nginx or HAProxy",
     "import-keys": "import the agents of a client.keys file",
     "cluster": "show and manage the cluster: status, configuration, members, maintenance",
+    "outputs": "list and test the outputs that send alerts to other systems",
     "import-home": "import agents, groups and rules of an existing manager",
     "backup": "save agents, groups and shared files in one file",
     "restore": "restore a backup into a cluster",

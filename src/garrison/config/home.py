@@ -95,6 +95,7 @@ NODE_FOLDERS = [
     "etc/rules",
     "etc/decoders",
     "etc/lists",
+    "integrations",
     "ruleset/rules",
     "ruleset/decoders",
     "logs/alerts",

@@ -13,6 +13,7 @@ from typing import Any
 
 from garrison.config.internal import TABLE
 from garrison.config.model import ManagerConfig, RemoteConfig, ResponseConfig
+from garrison.config.outputs.mail import DailyReportConfig
 from garrison.config.settings import is_secret
 from garrison.config.stock_options import with_stock
 from garrison.ground.errors import Refused
@@ -78,6 +79,11 @@ def _global(config: ManagerConfig) -> Any:
     return {"global": {**none, **levels, "stats": 4, "white_list": list(config.responding.white_list), **own}}
 
 
+def _reports(config: ManagerConfig) -> Any:
+    reports = [each.destination for each in config.outputs if isinstance(each.destination, DailyReportConfig)]
+    return {"reports": [{"title": each.title, "email_to": [each.target]} for each in reports]}
+
+
 def _command_of(response: ResponseConfig) -> str:
     """The name of a response's `<command>`, without the timeout at its end."""
     return response.name.removesuffix(str(response.timeout_s))
@@ -132,7 +138,7 @@ _PARTS: dict[tuple[str, str], Callable[[ManagerConfig], dict[str, Any]]] = {
     ("request", "global"): _global,
     ("request", "internal"): _internal("remoted"),
     ("monitor", "internal"): lambda config: {"monitord": _options(config, "monitord")},
-    ("monitor", "reports"): lambda config: {"reports": []},
+    ("monitor", "reports"): _reports,
     ("logcollector", "localfile"): lambda config: {"localfile": []},
     ("logcollector", "socket"): lambda config: {},
     ("logcollector", "internal"): _internal("logcollector"),

@@ -22,6 +22,7 @@ from garrison.cluster.recovery.commands import RecoveryCommands
 from garrison.cluster.settings.commands import ConfigCommands
 from garrison.cluster.status.commands import StatusCommands
 from garrison.cluster.status.history_commands import HistoryCommands
+from garrison.outputs.commands import OutputCommands
 
 if TYPE_CHECKING:
     from garrison.node.assemble import Node
@@ -63,6 +64,7 @@ def make_command_sets(node: Node, deps: CommandDependencies) -> tuple[object, ..
         BalanceCommands(deps, node.balancer),
         FailoverCommands(deps, clock),
         FileCommands(deps),
+        OutputCommands(deps, node.outputs),
         HistoryCommands(deps, node.status.history, clock),
         IdentityCommands(deps, node.restricted_nodes, node.cluster_keys, clock, entropy, first_groups),
         node.backup,

@@ -103,6 +103,7 @@ class NodeStatus:
             closed="; ".join(status.closed),
             problems=tuple(status.problems),
             alarms=tuple(status.alarms),
+            outputs=tuple(status.outputs),
             open_enroll_port=node.config.auth.port if node.config.auth.is_open else 0,
         )
 
@@ -134,6 +135,7 @@ class NodeStatus:
             responses={"sent": node.responding.sent, "missed": node.responding.missed},
             forgotten=dict(analysis.ruleset_reloader.forgotten()),
             processes=processes,
+            outputs=node.outputs.statuses(),
             lost=self._lost_events() + self._killed.events,
         )
 

@@ -10,7 +10,9 @@ import traceback
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
+from garrison.config.xml_json import MASK
 from garrison.ground.errors import GarrisonError
+from garrison.ground.log import printable
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.destination import (
     BatchReceipt,
@@ -20,12 +22,14 @@ from garrison.outputs.destination import (
     OutputContext,
 )
 from garrison.outputs.schemas import in_schema
-from garrison.outputs.status import safe_reason
 
 log = logging.getLogger(__name__)
 
 CLOSE_TIMEOUT_S = 2.0
 """Half cuts more connections without a goodbye; twice delays the end of a node whose destination hangs."""
+
+MAX_REASON_CHARS = 300
+"""Half cuts the explanations of an indexer; twice makes tables hard to read."""
 
 MakeDestination = Callable[[OutputContext], Destination]
 
@@ -70,7 +74,10 @@ class DestinationConnection:
                 log.debug("Output '%s' was not closed in order: %s", self._context.config.name, error)
 
     def _safe(self, text: str) -> str:
-        return safe_reason(text, self._context.config.secrets)
+        """Return a text of the destination as one short line without the secrets."""
+        for secret in sorted(self._context.config.secrets, key=len, reverse=True):
+            text = text.replace(secret, MASK)
+        return printable(text, MAX_REASON_CHARS)
 
     @contextmanager
     def _explained(self, timeout_error: type[GarrisonError] = DestinationAway) -> Iterator[None]:

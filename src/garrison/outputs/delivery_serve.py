@@ -13,6 +13,7 @@ import math
 import sys
 from collections.abc import Sequence
 
+from garrison.cluster.status.report import MAX_TEXT, OutputState, OutputStatus
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import StoreError
 from garrison.ground.tasks import Backoff, Stop, pause
@@ -22,7 +23,6 @@ from garrison.outputs.connection_client import DestinationConnection, MakeDestin
 from garrison.outputs.cursor import OutputCursor
 from garrison.outputs.destination import BatchReceipt, BatchRefused, DestinationAway, OutputContext
 from garrison.outputs.follow_load import AlertFileReader
-from garrison.outputs.status import MAX_LAG_S, OutputState, OutputStatus
 from garrison.outputs.store import DeadLetter, OutputStore
 
 log = logging.getLogger(__name__)
@@ -35,6 +35,9 @@ READ_BYTES = 512 << 10
 
 FIRST_RETRY_S, MAX_RETRY_S = 1.0, 30.0
 """Half loads a failing destination with more tries; twice notices its return later."""
+
+MAX_LAG_S = 300.0
+"""A greater lag is a problem. Half warns about short bursts; twice hides a slow destination for longer."""
 
 MEASURE_EVERY_S = 5.0
 """Age of the lag in bytes. Half lists the files twice as often; twice shows an older number."""
@@ -162,7 +165,7 @@ class OutputDelivery:
         self._refused += 1
         self._refused_at = now = self._clock.monotonic()
         path = self._store.dead_letters.relative_to(self.context.home.root)
-        self._refusal = f"alerts were refused ({letter.reason}): see {path}"
+        self._refusal = f"{path} has new dead letters: {letter.reason}"
         if now - self._refusal_logged_at > REFUSAL_SHOWN_S:
             self._refusal_logged_at = now
             log.warning("Output '%s': %s", self._name, self._refusal)
@@ -202,12 +205,12 @@ class OutputDelivery:
         return OutputStatus(
             name=self._name,
             kind=self.context.config.kind,
-            target=self.context.config.destination.target,
+            target=self.context.config.destination.target[:MAX_TEXT],
             state=state,
             delivered=self._delivered,
             refused=self._refused,
             failures=self._failures,
             lag_s=round(lag_s, 1),
             lag_bytes=self._lag_bytes if oldest else 0,
-            problem=problem,
+            problem=problem[:MAX_TEXT],
         )

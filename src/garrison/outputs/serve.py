@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 
+from garrison.cluster.status.report import OutputStatus
 from garrison.config.home import Home
 from garrison.config.outputs.model import OutputConfig
 from garrison.ground.clock import Clock
@@ -20,13 +21,10 @@ from garrison.outputs.catalog import make_destination
 from garrison.outputs.connection_client import DestinationConnection
 from garrison.outputs.delivery_serve import OutputDelivery
 from garrison.outputs.destination import BatchRefused, DestinationAway, OutputContext
-from garrison.outputs.status import OutputStatus
+from garrison.outputs.questions import TEST_TIMEOUT_S
 
 END_TIMEOUT_S = 3.0
 """Time for a batch that is under way when its output ends. Half repeats more batches; twice delays a restart."""
-
-TEST_TIMEOUT_S = 15.0
-"""Half fails the test of a slow destination; twice is longer than a caller of the API waits."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +89,7 @@ class OutputSet:
         configs = {each.name: each for each in self._running}
         if name not in configs:
             known = ", ".join(sorted(configs)) or "none"
-            raise Refused(f"this node has no output '{printable(name, 80)}'; it has {known}")
+            raise Refused(f"this node has no output '{printable(name, 80)}'; it has {known}", 1000)
         context = self._context(config=configs[name])
         alert = trial_alert(name, context.node_name, context.host_name, self._clock.now().astimezone())
         connection = DestinationConnection(context, make_destination)
@@ -105,7 +103,7 @@ class OutputSet:
         finally:
             await connection.close()
         if failure is not None:
-            raise Refused(f"output '{name}' did not deliver the test alert: {failure}")
+            raise Refused(f"output '{name}' did not deliver the test alert: {failure}", 1000)
 
 
 async def _end(outputs: Sequence[_RunningOutput]) -> None:

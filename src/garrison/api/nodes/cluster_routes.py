@@ -19,6 +19,7 @@ KIND = Parameter(
 VERSION = Parameter(name="version", least=1, most=10**9 - 1, required=True)
 SOME_NODE = Parameter(name="node", form=formats.NAMES, required=True, about="whose file")
 FILE = Parameter(name="file", form=formats.PATH, required=True, about="etc/ossec.conf, or a shared file")
+OUTPUT = Parameter(name="output", form=formats.NAMES, required=True, about="the name of an output")
 MINUTES = Parameter(name="minutes", least=1, most=MAX_MINUTES, default=60, about="how far back")
 TOLERANCE = Parameter(
     name="tolerance", least=1, most=100, about="allowed difference between the nodes in percent"
@@ -64,6 +65,14 @@ def cluster_routes() -> list[Route]:
             "changes in a version",
             views.version_diff,
             path=[VERSION],
+        ),
+        route(
+            "PUT /x/v1/nodes/{node_id}/test-output",
+            WRITE,
+            "send a test alert through an output",
+            views.test_output,
+            path=[NODE],
+            query=[OUTPUT],
         ),
         *_placement_routes(),
     ]

@@ -33,6 +33,7 @@ from garrison.cluster.questions.failover import (
 from garrison.cluster.questions.status import ListChanges, ShowClusterStatus, ShowMinutes
 from garrison.ground.errors import Refused
 from garrison.ground.questions import TABLE, A, Question, plain
+from garrison.outputs.questions import SendTestAlert
 from garrison.shared.manifest import kind_of
 
 Answer = dict[str, Any]
@@ -145,6 +146,7 @@ async def version_diff(call: Call, api: Api) -> Answer:
 
 drain = node_command(DrainNode)
 undrain = node_command(UndrainNode)
+test_output = node_command(SendTestAlert)
 promote = node_command(PromoteNode)
 step_down = cluster_command(StepDown, "cluster:restart")
 rebalance = cluster_command(Rebalance, "cluster:restart")

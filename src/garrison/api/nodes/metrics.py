@@ -9,7 +9,7 @@ Label values come from our code or from the operator, and are escaped all the sa
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import accumulate
 from types import SimpleNamespace
 from typing import Any
@@ -17,6 +17,9 @@ from typing import Any
 from prometheus_client import Metric as Metric
 from prometheus_client import generate_latest
 from prometheus_client.core import HistogramMetricFamily
+
+from garrison.cluster.status.report import OutputStatus
+from garrison.ground.questions import convert
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
@@ -53,7 +56,12 @@ def encode_metrics(metrics: Iterable[Metric]) -> bytes:
 
 def node_metrics(report: Mapping[str, Any]) -> list[Metric]:
     """The metrics in a node's answer to the question `metrics`."""
-    return [*_of_node(report), *_of_events(report), *_of_cluster(report)]
+    return [
+        *_of_node(report),
+        *_of_events(report),
+        *_of_cluster(report),
+        *_of_outputs(convert(report.get("outputs", ()), list[OutputStatus])),
+    ]
 
 
 def _of_node(report: Mapping[str, Any]) -> list[Metric]:
@@ -128,6 +136,23 @@ def _of_events(report: Mapping[str, Any]) -> list[Metric]:
             report["forgotten"],
             "counter",
         ),
+    ]
+
+
+def _of_outputs(outputs: Sequence[OutputStatus]) -> list[Metric]:
+    def metric(name: str, about: str, read: Callable[[OutputStatus], float]) -> Metric:
+        kind = "counter" if name.endswith("_total") else "gauge"
+        return by(
+            "output", f"garrison_output_{name}", about, {each.name: read(each) for each in outputs}, kind
+        )
+
+    return [
+        metric("up", "Whether the last try of an output worked.", lambda each: each.state != "failing"),
+        metric("lag_seconds", "Age of the oldest alert that is not delivered.", lambda each: each.lag_s),
+        metric("lag_bytes", "Bytes of the alert files from that alert on.", lambda each: each.lag_bytes),
+        metric("delivered_total", "Alerts that the destination accepted.", lambda each: each.delivered),
+        metric("dead_letters_total", "Alerts that it refused for good.", lambda each: each.refused),
+        metric("failures_total", "Tries that failed and are repeated.", lambda each: each.failures),
     ]
 
 

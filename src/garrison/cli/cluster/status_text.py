@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from garrison.cli.cluster.tables import table
 from garrison.cli.time_text import utc_text
 from garrison.cluster.admission.plan import Reason
@@ -26,7 +28,28 @@ def status_text(answer: ClusterStatus, *, is_colored: bool = False) -> str:
         where = f"{problem.node}: " if problem.node else ""
         lines += [f"  {word} {where}{problem.what}", f"           -> {problem.do}"]
     rows = [_row(node, answer) for node in view.nodes]
-    return "\n".join([*lines, "", table(HEADER, rows)])
+    parts = ["\n".join(lines), table(HEADER, rows), outputs_table(view.nodes)]
+    return "\n\n".join(filter(None, parts))
+
+
+def outputs_table(nodes: Sequence[NodeView]) -> str:
+    """Return a table with one line for each output of each node; an empty text without outputs."""
+    rows = [
+        [
+            each.name,
+            node.name,
+            each.state,
+            _span(each.lag_s),
+            _bytes(each.lag_bytes),
+            str(each.delivered),
+            str(each.refused),
+            each.target,
+        ]
+        for node in nodes
+        if node.report is not None
+        for each in node.report.outputs
+    ]
+    return table("output node state lag waiting delivered dead destination".split(), rows) if rows else ""
 
 
 def _colored(text: str, color: str, is_colored: bool) -> str:

@@ -8,6 +8,7 @@ from typing import Annotated
 from msgspec import Struct
 
 from garrison.cluster.balance.proxy_conf import BalancedNode
+from garrison.cluster.status.report import OutputStatus
 from garrison.ground.questions import PlainNames, Question, Via, row, text_limit
 
 
@@ -74,6 +75,7 @@ class OwnStatus(Struct, kw_only=True, frozen=True):
     responses: Mapping[str, int]
     forgotten: Mapping[str, int]
     processes: Sequence[ProcessStatus]
+    outputs: Sequence[OutputStatus] = ()
     lost: int
 
 

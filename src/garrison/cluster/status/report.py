@@ -7,10 +7,11 @@ its additional members are ignored.
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import Annotated
+from typing import Annotated, Literal
 
 from msgspec import Meta
 
+from garrison.config.outputs.model import MAX_OUTPUTS
 from garrison.ground.questions import Count
 
 MAX_PROBLEMS = 20
@@ -21,6 +22,29 @@ MAX_TEXT = 400
 
 
 _Text = Annotated[str, Meta(max_length=MAX_TEXT)]
+
+
+OutputState = Literal["ok", "waiting", "behind", "failing"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OutputStatus:
+    """One output of one node. Counts begin at the start of the output. No text holds a secret."""
+
+    name: _Text
+    kind: _Text
+    target: _Text
+    state: OutputState
+    """`waiting`: the output holds alerts back on purpose, to group them or to keep a limit."""
+    delivered: Count = 0
+    refused: Count = 0
+    failures: Count = 0
+    """Tries that failed and were repeated."""
+    lag_s: Annotated[float, Meta(ge=0, le=1e11)] = 0.0
+    """The age of the oldest alert that is not delivered."""
+    lag_bytes: Count = 0
+    """The bytes of the alert files from that alert on, before the filter."""
+    problem: _Text = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,6 +76,7 @@ class NodeReport:
     """The problems that are critical."""
     open_enroll_port: Count = 0
     """The port where everyone can enroll an agent; 0 when enrollment needs a password or a certificate."""
+    outputs: Annotated[tuple[OutputStatus, ...], Meta(max_length=MAX_OUTPUTS)] = ()
 
 
 def shortened(report: NodeReport) -> NodeReport:

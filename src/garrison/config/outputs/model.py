@@ -5,6 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Protocol
 
+MAX_OUTPUTS = 200
+"""Half may refuse a site with many recipients; twice as many load the node more, because each reads all alerts."""
+
 TIMEOUT_S = 30
 """Default time for one batch. Half repeats batches of a busy destination; twice notices a dead one later."""
 

@@ -9,12 +9,9 @@ from itertools import count
 from garrison.config.model import InternalOptions
 from garrison.config.outputs.kinds import read_output
 from garrison.config.outputs.mail import read_mail
-from garrison.config.outputs.model import OutputConfig
+from garrison.config.outputs.model import MAX_OUTPUTS, OutputConfig
 from garrison.config.outputs.stock import read_indexer, read_integration, read_syslog_output
 from garrison.config.sections.reading import Section
-
-MAX_OUTPUTS = 200
-"""Half may refuse a site with many recipients; twice as many load the node more, because each reads all alerts."""
 
 _READERS: dict[str, Callable[[Section], OutputConfig | None]] = {
     "integration": read_integration,

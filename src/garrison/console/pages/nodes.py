@@ -72,7 +72,7 @@ def _by_second(own: dict[str, Any], key: str, step_s: float) -> list[float | Non
 
 
 async def act(visit: Visit) -> Redirect:
-    """Carry out an action: drain, undrain, promote, restart or reload."""
+    """Carry out an action: drain, undrain, promote, restart, reload or test-output."""
     name, what = visit.parts["name"], visit.parts["act"]
     back = (
         visit.form["back"] if visit.form["back"] in ("/nodes", "/failover") else f"/nodes/{path_part(name)}"
@@ -89,6 +89,9 @@ async def act(visit: Visit) -> Redirect:
     elif what == "restart":
         await visit.do("PUT", "/cluster/restart", nodes_list=name)
         visit.notify(message("%(node)s is restarting. Its agents connect to other nodes.", node=name))
+    elif what == "test-output":
+        await visit.do("PUT", f"/x/v1/nodes/{path_part(name)}/test-output", output=visit.form["output"])
+        visit.notify(message("%(output)s delivered the test alert.", output=visit.form["output"]))
     elif what == "reload":
         await visit.do("PUT", "/cluster/analysisd/reload", nodes_list=name)
         visit.notify(message("%(node)s has reloaded its rules.", node=name))

@@ -1,0 +1,99 @@
+"""A real node with the four output sections of 4.x: delivery, status, test alerts, a kill and a reload."""
+
+from __future__ import annotations
+
+import re
+import socket
+from pathlib import Path
+
+import httpx
+import pytest
+
+from tests.node.test_secrets import client
+from tests.node.test_syslog_input import LINE
+from tests.outputs.peers import MailServer
+from tests.support.api.client import first_password
+from tests.support.cluster import cluster
+from tests.support.json_lines import read_rows
+from tests.support.ports import free_port
+
+SECTIONS = """<ossec_config>{mail}
+  <remote><connection>syslog</connection><port>{port}</port><protocol>tcp</protocol><allowed-ips>127.0.0.0/8</allowed-ips></remote>
+  <alerts><email_alert_level>4</email_alert_level></alerts>
+  <email_alerts><email_to>soc@x</email_to><group>sshd,</group><do_not_delay /></email_alerts>
+  <integration><name>custom-a</name><group>sshd</group><alert_format>json</alert_format></integration>
+  <syslog_output><server>127.0.0.1</server><port>{syslog}</port><group>sshd</group></syslog_output>
+  <indexer><enabled>yes</enabled><hosts><host>http://127.0.0.1:{silent}</host></hosts></indexer>
+</ossec_config>"""
+
+
+@pytest.mark.slow
+def test_each_output_works_by_itself(tmp_path: Path) -> None:
+    smtp, port = MailServer(tmp_path), free_port()
+    with (
+        smtp.running,
+        socket.socket(type=socket.SOCK_DGRAM) as syslog,
+        socket.create_server(("127.0.0.1", 0)) as silent,
+        cluster(tmp_path, start=False, has_console=True) as nodes,
+    ):
+        node, conf, script = (
+            nodes["m1"],
+            nodes["m1"].home / "etc/ossec.conf",
+            nodes["m1"].home / "integrations/custom-a",
+        )
+        syslog.bind(("127.0.0.1", 0))
+        syslog.settimeout(60)
+        conf.write_text(
+            conf.read_text()
+            + SECTIONS.format(
+                mail=smtp.section(), port=port, syslog=syslog.getsockname()[1], silent=silent.getsockname()[1]
+            )
+        )
+        (node.home / "etc/local_internal_options.conf").write_text("garrison.analyzers=1\n")
+        nodes.start()
+        with socket.create_connection(("127.0.0.1", port)) as link:
+            link.sendall(LINE % b"first" + b"\n")
+        assert b"Invalid user first" in syslog.recv(9000)
+        nodes.wait(lambda: smtp.mails("soc@x"))
+        nodes.wait(lambda: "custom-a" in str(nodes.ask("m1", "status")["problems"]))
+        assert re.search(
+            r"custom-a +m1 +failing .* integrations/custom-a",
+            nodes.garrison("m1", "cluster", "status").stdout,
+        )
+        for words, reason in (
+            (["custom-a"], "No such file"),
+            (["x"], "it has custom-a, indexer"),
+            (["x", "--node", "m9"], "no node 'm9'"),
+        ):
+            done = nodes.garrison("m1", "outputs", "test", *words)
+            assert done.returncode == 1 and reason in done.stderr
+
+        node.kill()
+        script.write_text('#!/bin/sh\ncat "$1" >>seen\n')
+        script.chmod(0o750)
+        nodes.start()
+        assert nodes.wait(lambda: read_rows(node.home / "seen"))[0]["data"]["srcuser"] == "first"
+
+        password, url = first_password(node.home), f"https://{node.address}:{nodes.console_port}"
+        api = nodes.wait(lambda: client(nodes, "wazuh", password))
+        with httpx.Client(
+            verify=False, base_url=url, headers={"Origin": url}, timeout=90, follow_redirects=True
+        ) as browser:
+            browser.post("/login", data={"user": "wazuh", "password": password})
+            proof = re.findall(r'test-output">\s*<input[^>]* value="([^"]+)', browser.get("/nodes").text)[0]
+            page = browser.post("/nodes/m1/test-output", data={"proof": proof, "output": "custom-a"})
+        assert "custom-a delivered the test alert." in page.text and len(read_rows(node.home / "seen")) == 2
+        assert (
+            'garrison_output_delivered_total{output="custom-a"} 1'
+            in api.client.get(f"{api.url}/metrics", headers={"Authorization": f"Bearer {api.token}"}).text
+        )
+
+        conf.write_text(conf.read_text().replace("<indexer><enabled>yes", "<indexer><enabled>no"))
+        assert "outputs" in nodes.ask("m1", "reload")["reloaded"]
+        listed = nodes.garrison("m1", "outputs", "list").stdout.splitlines()
+        assert [line.split()[0] for line in listed] == [
+            "OUTPUT",
+            "custom-a",
+            "mail-soc-x",
+            "syslog-127.0.0.1",
+        ]
