@@ -64,11 +64,12 @@ def recorded() -> float | None:
 
 
 def stream() -> list[Arrival]:
-    """The logs of all samples of the starter ruleset, a thousand a second."""
+    """The samples without a product, a thousand a second. The recorded ratios were measured on this set."""
     logs: list[bytes] = []
     for path in sorted(SAMPLES.glob("*.jsonl")):
         for line in path.read_text("utf-8").splitlines():
-            for log in json.loads(line)["logs"]:
+            sample = json.loads(line)
+            for log in () if "product" in sample else sample["logs"]:
                 text = log[1] if isinstance(log, list) else log
                 logs.append((text if isinstance(text, str) else json.dumps(text)).encode())
     return [

@@ -29,7 +29,7 @@ def test_a_line_of_a_syslog_sender_is_seen_as_its_own(tmp_path: Path) -> None:
         sink = AlertSink(tmp_path, SinkPlan(), Context(manager_name="gate"), clock)
         analyzer = Analyzer(compile_program(load_folder(FOLDER)), host_name=b"gate")
         pipeline = EventPipeline(analyzer, sink, lambda: clock.now().timestamp())
-        assert pipeline.offer_lines("192.0.2.7", [LINE, LINE])
+        assert pipeline.offer_lines("192.0.2.7", [LINE, LINE.replace(b".9 ", b".8 ")])
         await sink.flush()
         alerts = [json.loads(line) for line in (tmp_path / "alerts/alerts.json").read_bytes().splitlines()]
         assert [alert["location"] for alert in alerts] == ["192.0.2.7"] * 2
@@ -62,7 +62,7 @@ def test_events_that_took_too_long_are_told_once_a_minute(
 
 def test_alerts_stand_in_the_order_in_which_the_events_came(tmp_path: Path) -> None:
     """Logs of one program are decoded one after the other."""
-    web = b'203.0.113.9 - - [10/Dec/2026:06:55:46 +0000] "GET /%d HTTP/1.1" 404 209 "-" "x"'
+    web = b'203.0.113.%d - - [10/Dec/2026:06:55:46 +0000] "GET /a HTTP/1.1" 404 209 "-" "x"'
     lines = [web % number if number % 2 else LINE + b" %d" % number for number in range(30)]
 
     async def play() -> None:

@@ -1,32 +1,42 @@
-"""Creates docs/ruleset.md from the rules.
+"""Creates docs/ruleset.md from the rules and their test cases.
 
 `python -m tests.ruleset.page` writes the page, and a test compares it with the rules.
 """
 
 from __future__ import annotations
 
+import json
 import re
+from collections import defaultdict
 from pathlib import Path
 
 from garrison.analysis.syntax import RuleElementNode, read_elements
 from garrison.ruleset import FOLDER
+from tests.ruleset.running import shared_cases
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/ruleset.md"
 COMPLIANCE = ("pci_dss_", "gdpr_", "gpg13_", "hipaa_", "nist_800_53_", "tsc_", "cis_")
 
 HEAD = """# The starter ruleset
 
-Garrison contains its own decoders and rules (`garrison/ruleset`). They cover Linux systems and common services, Windows events, the agents' modules, and the cluster itself. The file formats are those of Wazuh 4.x. You can use your own ruleset instead of this one, or both together, with the options in `<ruleset>`.
+Garrison contains its own decoders and rules (`garrison/ruleset`). They cover Linux systems and common services, network devices, cloud audit logs, Windows events, the agents' modules, and the cluster itself. The file formats are those of Wazuh 4.x, with [a few additions](writing-rules.md). You can use your own ruleset instead of this one, or both together, with the options in `<ruleset>`.
 
 * **Ids**: 1 to 9 are the roots of the event categories, and 200000 to 209999 are the rules below. Use 100000 to 120000 for your own.
 * **Together with another ruleset**: name the folders of both in `<ruleset>`, and add `<rule_exclude>8001-roots.xml</rule_exclude>`, because the other ruleset has its own roots. The other ruleset then works as before, and this one tests the remaining events. Its top rules have `accuracy="0"` and are therefore tested last.
 * **Levels**: 0 is silent, 2 is recorded, 3 is a normal event, and 5 is a failure or a refusal. 7 and 8 need a look, 10 is a series that forms an attack, and 12 or more needs action at once.
+* **One attack, few alerts**: a rule with a value under "throttled by" alerts once an hour for that value. It alerts again when the level rises, and after 100 and 1,000 events. These alerts show the count in `data.throttle.count`.
+* **Common fields**: the source address is `srcip` for every product. `dstuser` is the account that is used or changed, and `srcuser` is the acting user. sshd keeps an unknown user in `srcuser`. The product's own field names stay too.
 * **Rules without a row below** raise no alert. They collect the messages of one program.
 * **ATT&CK**: alerts show the names of techniques and tactics. `scripts/attack-table` updates the table of names.
 * **Compliance groups** (`pci_dss_...`, `nist_800_53_...`) are not in the tables. Alerts contain them.
 
-`python -m tests.ruleset.page` creates this page from the rules.
+`python -m tests.ruleset.page` creates this page from the rules and their test cases.
+
+## Products
+
+The table counts the test cases of each product. **Recorded** lines come from a run of that version. **Written** lines follow the product's known format, and the product itself was not run. Older test cases name no version and are not counted.
 """
+SHARED_HEAD = "The independent cases in `cases/logs-of-today.jsonl` of the reference data also pass:"
 
 
 def page() -> str:
@@ -46,14 +56,56 @@ def page() -> str:
             highest = max(int(rule.attribute("level") or b"0") for _, rule in shown)
             overview.append(f"| [{title}](#{title}) | {len(shown)} | {highest} |")
             parts.append(_part(path.name, title, text.decode(), [_row(*found) for found in shown]))
-    return "\n".join([HEAD, *overview, "", *parts])
+    return "\n".join(
+        [
+            HEAD,
+            *_own_products(),
+            "",
+            SHARED_HEAD,
+            "",
+            *_shared_products(),
+            "",
+            "## Rules",
+            "",
+            *overview,
+            "",
+            *parts,
+        ]
+    )
+
+
+def _own_products() -> list[str]:
+    origins = defaultdict(list)
+    for path in (Path(__file__).parent / "samples").glob("*.jsonl"):
+        for sample in map(json.loads, path.read_text("utf-8").splitlines()):
+            if "product" in sample:
+                origins[sample["product"], sample["version"]].append(sample["origin"])
+    rows = (
+        f"| {product} | {version} | {found.count('recorded')} | {found.count('written')} |"
+        for (product, version), found in origins.items()
+    )
+    return [
+        "| product | version | recorded | written |",
+        "| --- | --- | --- | --- |",
+        *sorted(rows, key=str.lower),
+    ]
+
+
+def _shared_products() -> list[str]:
+    versions = defaultdict(list)
+    for case in shared_cases():
+        versions[case["product"]].append(case["version"])
+    rows = (
+        f"| {name} | {', '.join(sorted(set(found)))} | {len(found)} |" for name, found in versions.items()
+    )
+    return ["| product | versions | cases |", "| --- | --- | --- |", *sorted(rows, key=str.lower)]
 
 
 def _part(name: str, title: str, text: str, rows: list[str]) -> str:
     """One file: its name, its first comment, and its rules."""
     comment = re.match(r"\s*<!--(.*?)-->", text, re.DOTALL)
     says = " ".join(comment[1].split()) if comment else ""
-    head = "| id | level | description | after | ATT&CK | groups |\n| --- | --- | --- | --- | --- | --- |"
+    head = "| id | level | description | after | throttled by | ATT&CK | groups |\n|" + " --- |" * 7
     return "\n".join([f"## {title}", "", f"`{name}`: {says}", "", head, *rows]) + "\n"
 
 
@@ -72,6 +124,7 @@ def _row(group: RuleElementNode, rule: RuleElementNode) -> str:
         (rule.attribute("level") or b"").decode(),
         said["description"],
         _after(rule, said),
+        (said["throttle"] or "host") if "throttle" in said else "",
         ", ".join(techniques),
         " ".join(shown),
     )

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable
 from functools import cache
+from typing import Any
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
@@ -11,6 +13,7 @@ from garrison.analysis.load import load_folder
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
 from garrison.ruleset import FOLDER
+from tests.support.reference import reference_path
 
 START = 1795576975.0
 
@@ -19,6 +22,13 @@ START = 1795576975.0
 def program() -> Program:
     """The compiled starter ruleset."""
     return compile_program(load_folder(FOLDER))
+
+
+def shared_cases() -> list[dict[str, Any]]:
+    """The cases of current software in the reference data; skips the test without them."""
+    return [
+        json.loads(line) for line in reference_path("cases/logs-of-today.jsonl").read_bytes().splitlines()
+    ]
 
 
 def judge_all(

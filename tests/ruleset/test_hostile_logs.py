@@ -1,7 +1,8 @@
 """No hostile log makes a pattern of the starter ruleset slow.
 
-Each pattern runs on long repetitions of its own pieces and of difficult characters. A linear pattern takes a few
-milliseconds, a quadratic one up to thirty (ninety on a busy machine), and a worse one seconds.
+Each pattern runs on repetitions of its own pieces and of difficult characters, at the greatest length at which it can
+backtrack. RE2 searches longer logs in linear time. A pattern that RE2 cannot read must be anchored, because the engine
+would otherwise try each position of a long log on its own.
 """
 
 from __future__ import annotations
@@ -12,12 +13,16 @@ from collections.abc import Iterator
 import pytest
 
 from garrison.analysis.patterns.languages import compile_pattern
+from garrison.analysis.patterns.linear import search_like_pcre2
+from garrison.analysis.patterns.pcre2_pattern import is_anchored
+from garrison.analysis.patterns.work_limit import LONG_BYTES
 from garrison.analysis.syntax import RuleElementNode, read_elements
 from garrison.ruleset import FOLDER
 from tests.support.cost import cost_s
 
 SUBJECT_BYTES = 30_000
 MAX_S = 0.25
+REPEATS = re.compile(rb"[*+{]")
 UNITS = [b"a", b" ", b"a ", b"1 ", b"=", b"A= ; ", b"/", b"..", b"%2e", b"[1", b"a[1]", b"\\", b'a"', b"a: "]
 UNITS += [
     b"a from b port 1 ",
@@ -31,10 +36,17 @@ UNITS += [
 
 
 def patterns() -> Iterator[tuple[str, bytes]]:
+    """Yield each pattern once. A pattern without a repetition is linear anyway."""
+    seen = set()
     for path in sorted(FOLDER.glob("*/*.xml")):
         for root in read_elements(path.read_bytes(), path.name):
             for element in everything(root):
-                if element.attribute("type") == b"pcre2":
+                if (
+                    element.attribute("type") == b"pcre2"
+                    and REPEATS.search(element.text)
+                    and element.text not in seen
+                ):
+                    seen.add(element.text)
                     yield f"{path.name}:{element.line}", element.text
 
 
@@ -52,9 +64,12 @@ def pieces(source: bytes) -> list[bytes]:
 @pytest.mark.parametrize(("place", "source"), [pytest.param(*found, id=found[0]) for found in patterns()])
 def test_pattern_stays_quick(place: str, source: bytes) -> None:
     pattern = compile_pattern(source, "pcre2")
+    is_linear = search_like_pcre2(source) is not None
+    assert is_linear or is_anchored(source), place
+    size = LONG_BYTES if is_linear else SUBJECT_BYTES
     own = pieces(source)
     for head in [b"", *own[:2]]:
         for unit in UNITS + own:
-            subject = head + (unit * (SUBJECT_BYTES // len(unit)))
+            subject = (head + unit * (size // len(unit)))[:size]
             took_s = cost_s(lambda subject=subject: pattern.extract(subject), MAX_S)  # type: ignore[misc]
             assert took_s < MAX_S, (place, head, unit)

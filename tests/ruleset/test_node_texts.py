@@ -22,7 +22,7 @@ TEXTS = [
     "This node (%s) is the master now",
     "This node is no longer the master: %s",
     "No connection to the cluster engine at %s: %s",
-    "The cluster engine at %s is of no use: %s",
+    "The cluster engine at %s cannot be used: %s",
     "The cluster engine is away: ",
     "failed: the cluster engine is away (%s)",
     "TLS handshake refused: another cluster key or cluster name",

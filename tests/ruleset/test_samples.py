@@ -3,7 +3,8 @@
 A line of `samples/*.jsonl`: `logs` are sent in order to a fresh analyzer (`[8, "... {n}"]` is eight logs, numbered),
 one each `every_s` seconds, from `location`, on the queue of a module where `queue` names one. A log that is an object
 is sent as its JSON. The last one's answer is compared with `rule`, `level`, `decoder` and
-`fields`. `not` names the rules for which this is the near miss.
+`fields`. `not` names the rules for which this is the near miss. `product` and `version` feed docs/ruleset.md;
+`origin` is `recorded` for lines of the real program (with another address), and `written` for all others.
 """
 
 from __future__ import annotations
@@ -55,10 +56,33 @@ def test_white_space_at_the_end_of_a_line_changes_nothing(end: bytes) -> None:
             compare(sample, [(place, text + end) for place, text in expanded(sample)])
 
 
+@pytest.mark.parametrize(
+    "form",
+    [
+        b"2026-11-25T10:00:00.123456+00:00 gate %s[9]: %s",
+        b"2026-11-25T10:00:00.123Z gate.example.org %s[9]: %s",
+        b"2026-11-25T10:00:00+0000 gate %s[9]: %s",
+        b"<38>1 2026-11-25T10:00:00Z gate.example.org %s 9 - -  %s",
+        b"Nov 25 10:00:00 %s[9]: %s",
+    ],
+)
+def test_the_form_of_the_syslog_header_changes_nothing(form: bytes) -> None:
+    usual = re.compile(rb"(?:Nov 25 10:00:00 gate|\S{32} localhost) (?!CEF)([\w/-]+)(?:\[\d+\])?: (.*)")
+    compared = 0
+    for param in samples():
+        (place, text), *more = expanded(param.values[0])
+        if not more and (found := usual.fullmatch(text)):
+            compare(param.values[0], [(place, form % found.groups())])
+            compared += 1
+    assert compared > 200
+
+
 def compare(sample: dict[str, Any], messages: list[tuple[bytes, bytes]]) -> None:
     verdict = judge_all(messages, sample.get("every_s", 1.0), sample.get("queue", "1"))[-1]
     event = verdict.event
-    assert (verdict.rule.id if verdict.rule else None, verdict.level) == (sample["rule"], sample["level"])
+    assert (verdict.rule.id if verdict.rule else None, verdict.level) == (sample["rule"], sample["level"]), (
+        messages[-1]
+    )
     assert verdict.rule is None or verdict.rule.id not in sample["not"]
     assert (event.decoder.name.decode() if event.decoder else None) == sample["decoder"]
     found = {name: text.decode() for name, text in event.static.items()}

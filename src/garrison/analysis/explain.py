@@ -16,7 +16,7 @@ from __future__ import annotations
 from pathlib import PurePath
 from typing import Any
 
-from garrison.analysis.event import Verdict
+from garrison.analysis.event import Event, Verdict
 from garrison.analysis.trace import CounterState, DecoderTry, RuleRefusal, RuleTry, Trace
 
 MAX_SHOWN_BYTES = 80
@@ -131,7 +131,7 @@ def _answer(verdict: Verdict, trace: Trace) -> list[str]:
     ]
     if not verdict.is_alert:
         lines.append(
-            "  No alert: the level is below log_alert_level, or the rule's <ignore> time is running"
+            "  No alert: the level is below log_alert_level, or the rule's <ignore> or <throttle> time is running"
             if rule.level
             else "  No alert: rules of level 0 never write one"
         )
@@ -168,10 +168,22 @@ def _counted(count: CounterState) -> str:
 # -- decoders ---------------------------------------------------------------------------------------------------------
 
 
+def header_lines(event: Event) -> list[str]:
+    """Return how the header of a log was read, and which decoders can therefore match it."""
+    if event.timestamp is None and event.program_name is None:
+        read = "No syslog header was found. The usual form is 'Nov 25 10:00:00 HOST PROGRAM[PID]: TEXT'."
+    else:
+        parts = (("time", event.timestamp), ("host", event.header_host), ("program", event.program_name))
+        shown = [f"no {name}" if value is None else f"{name} {_shown(value)}" for name, value in parts]
+        read = f"The header was read as: {', '.join(shown)}."
+    kind = "without" if event.program_name is None else "with"
+    return [f"  {read}", f"  Only decoders {kind} <program_name> apply. They see: {_shown(event.log)}"]
+
+
 def _decoding(verdict: Verdict, trace: Trace) -> list[str]:
     decoder = verdict.event.decoder
     if decoder is None:
-        return [f"No decoder matches; {len(trace.decoders)} were tried."]
+        return [f"No decoder matches; {len(trace.decoders)} were tried.", *header_lines(verdict.event)]
     under = f" under '{_plain(decoder.parent)}'" if decoder.parent else ""
     lines = [f"Decoder '{_plain(decoder.name)}'{under}"]
     lines += [_decoder_line(each) for each in trace.decoders if each.fits]

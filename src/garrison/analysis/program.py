@@ -15,6 +15,7 @@ from garrison.analysis.child_index import ChildIndex
 from garrison.analysis.event import DecoderInfo, Event, RuleInfo
 from garrison.analysis.patterns.languages import Pattern
 from garrison.analysis.patterns.prefilter import NO_PREFILTER, Prefilter
+from garrison.analysis.rules.throttle import ThrottleOption
 from garrison.analysis.sigma.program import SigmaProgram
 from garrison.ground.errors import Fault
 
@@ -149,6 +150,8 @@ class Rule:
     search: Search | None = None
     is_silent: bool = False
     ignore_s: int = 0
+    throttle: ThrottleOption | None = None
+    aliases: tuple[Callable[[Event], None], ...] = ()
     describe: Callable[[Event], bytes] = field(default=lambda event: b"")
     feeds: tuple[int, ...] = ()
     prefilter_id: int = NO_PREFILTER

@@ -17,6 +17,7 @@ from garrison.analysis.decoders.cjson import replace_nuls
 from garrison.analysis.decoders.decode import Decoding
 from garrison.analysis.decoders.fields import add_dynamic
 from garrison.analysis.decoders.header_forms import read_header
+from garrison.analysis.decoders.plugins import ENVELOPE
 from garrison.analysis.decoders.predecode import cut_header, program_key
 from garrison.analysis.event import FORWARDED, LOCAL_AGENT, Arrival, Event, Verdict
 from garrison.analysis.modules.dispatch import DECODERS as MODULES
@@ -119,7 +120,10 @@ class Analyzer:
         node = None
         if module is None:
             node = self._decoding.decode(event, hits, follows_byte=self._follows_byte)
-            if (
+            if node is not None and node.plugin == ENVELOPE:
+                hits = self._scanner.scan(event.log) if self._scanner is not None else None
+                node = self._decoding.decode(event, hits, follows_byte=True) or node
+            elif (
                 node is None or event.program_name is None or event.full_log[0] < 0x41
             ) and not _has_correct_header(event, node):
                 node, hits = self._repair_header(event, node, hits)
@@ -281,6 +285,10 @@ class Analyzer:
             verdict.is_mailed = info.is_mailed
             if self._is_log_test:
                 verdict.is_alert = info.level >= self.program.log_alert_level
+            throttle = rule.throttle
+            if throttle is not None and verdict.is_alert:
+                verdict.is_alert = self.state.throttles.admits(throttle, event, info.level)
+                verdict.is_mailed = info.is_mailed and verdict.is_alert
         return verdict
 
     def _is_ignored(self, event: Event, rule: Rule) -> bool:
@@ -325,8 +333,10 @@ def _has_correct_header(event: Event, node: DecoderNode | None) -> bool:
     program = event.program_name
     if program is None or event.timestamp is None:
         return False
+    if node is None and program in (b"CEF", b"LEEF"):
+        return False
     if event.full_log[:1].isupper():
-        return not program[:1].isdigit() and (program != b"CEF" or node is not None)
+        return not program[:1].isdigit()
     return event.timestamp[-6:-5] in _SIGNS and b" " not in event.timestamp
 
 
@@ -385,6 +395,8 @@ class RuleWalk:
         for test in rule.tests:
             if not test(event):
                 return None
+        for fill in rule.aliases:
+            fill(event)
         if not self.holds_in_memory(rule):
             return None
         children: Sequence[RuleNode] = node.children

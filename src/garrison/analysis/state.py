@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from garrison.analysis.memory import Accumulator, Differences, FirstSeenLines
 from garrison.analysis.modules.dispatch import ModuleMemory
 from garrison.analysis.program import Program, Rule
+from garrison.analysis.rules.throttle import ThrottleTable
 from garrison.analysis.sigma.run import SigmaMemory
 from garrison.analysis.window import EarlierEvents
 
@@ -37,6 +38,7 @@ class State:
     accumulator: Accumulator = field(default_factory=Accumulator)
     modules: ModuleMemory = field(default_factory=ModuleMemory)
     sigma: SigmaMemory = field(default_factory=SigmaMemory)
+    throttles: ThrottleTable = field(default_factory=ThrottleTable)
     hour_ends_at: float = 0.0
     unfinished: int = 0
     """Events whose patterns were not fully searched, because they took too long."""
@@ -91,6 +93,7 @@ def transferred(state: State, old: Program, new: Program, memory_size: int) -> S
         accumulator=state.accumulator,
         modules=state.modules,
         sigma=state.sigma,
+        throttles=state.throttles,
         hour_ends_at=state.hour_ends_at,
         unfinished=state.unfinished,
     )

@@ -3,7 +3,7 @@
     garrison logtest --home H              asks the node that runs in H and prints the three stock phases
     garrison logtest --ruleset FOLDER      tests a folder with decoders/, rules/ and lists/, without a node
     garrison logtest --explain             adds the decoders and rules that were tried, and why they did not match
-    garrison logtest --jsonl --ruleset D   reads {"id", "log", "location"}, prints {"id", "decoder", "rule_id", ...}
+    garrison logtest --jsonl --ruleset D   reads {"id", "log", "location", "queue"}, prints {"id", "rule_id", ...}
 
 Without --jsonl all text goes to standard error, as in the stock tool. Each prompt writes one newline to standard output.
 Source: spec/analysis.md 19.2; spec/analysis-3-outputs.md 8.5.
@@ -20,16 +20,15 @@ from pathlib import Path
 from typing import Any
 
 from garrison.analysis.compile import compile_program
-from garrison.analysis.load import load_folder, load_ruleset
+from garrison.analysis.load import load_folder
 from garrison.analysis.program import Program
+from garrison.cli.ruleset.check_rules import installed_source
 from garrison.cli.ruleset.logtest_client import LocalLogTest, LogTestClient, NodeLogTest, NodeUnavailable
 from garrison.cli.ruleset.logtest_jsonl import answer_lines
 from garrison.cli.ruleset.logtest_phases import expected_fields, phases_text, sigma_text, warnings_text
 from garrison.cluster.control.client import find_home
-from garrison.config.load import load_manager
 from garrison.ground import version
 from garrison.ground.errors import ConfigError, RuleError
-from garrison.ruleset import FOLDER
 
 TOOL = "wazuh-logtest"
 NO_NODE = "** Wazuh-logtest error when connecting with wazuh-analysisd"
@@ -95,12 +94,7 @@ def run(arguments: argparse.Namespace) -> int:
 def _program(arguments: argparse.Namespace) -> Program:
     if arguments.ruleset:
         return compile_program(load_folder(Path(arguments.ruleset)))
-    home = find_home(arguments.home)
-    if (home / "etc/ossec.conf").is_file():
-        config = load_manager(home).config
-        timeframe_s = config.internal.analysisd_default_timeframe_s
-        return compile_program(load_ruleset(config.ruleset, config.alerts, home, timeframe_s=timeframe_s))
-    return compile_program(load_folder(FOLDER))
+    return compile_program(installed_source(find_home(arguments.home)))
 
 
 def _client(arguments: argparse.Namespace) -> LogTestClient:

@@ -34,6 +34,10 @@ def _module(name: str) -> SubcommandModule:  # noqa: C901  one case for each com
             from garrison.cli.ruleset import check_rules
 
             return check_rules
+        case "rules":
+            from garrison.cli.ruleset import command as rules
+
+            return rules
         case "logtest":
             from garrison.cli import logtest
 
@@ -104,6 +108,7 @@ HELP = {
     "agent": "run an agent in the foreground",
     "check-config": "check a configuration and print every error",
     "check-rules": "check a ruleset and print every error",
+    "rules": "make a decoder and a rule from sample lines, and run test cases",
     "logtest": "test which decoder and rule match a log line",
     "sigma": "convert Sigma rules into rules for the managers",
     "rehearse": "show the alerts that changed rules would have raised in the past",

@@ -1,4 +1,4 @@
-"""The starter ruleset: decoders and rules of our own, for machines that bring none. Data, and where it lies.
+"""The starter ruleset: Garrison's own decoders and rules, and the path of their folder.
 
 `FOLDER` has the layout that every ruleset folder has: `decoders/*.xml`, `rules/*.xml`.
 """
@@ -26,5 +26,7 @@ FORMER_NAMES = (
         f"rules/{name}.xml"
         for name in ("0140-packages", "0150-kernel", "0160-system", "0170-web", "0180-cluster")
     ),
+    "decoders/8130-names.xml",
+    *(f"rules/{name}.xml" for name in ("8130-accounts", "8182-node-log", "8220-names")),
 )
 """Former names of the ruleset's files. An upgrade removes them, because they would define everything twice."""

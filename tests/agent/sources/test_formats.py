@@ -32,6 +32,13 @@ def test_json_is_printed_compactly_with_its_labels() -> None:
     ]
 
 
+def test_audit_records_of_one_event_are_joined_and_none_is_cut() -> None:
+    first, second = b"type=SYSCALL msg=audit(1.2:3): a", b"type=CWD msg=audit(1.2:3): b"
+    long = b"type=EXECVE msg=audit(1.2:4): " + b"a" * 40_000
+    content = b"\n".join([first, second, long, long, b"other", b"waits", b""])
+    assert texts("audit", content) == [first + b" " + second, long, long, b"other"]
+
+
 def test_json_bombs_are_dropped() -> None:
     assert texts("json", b"[" * 50_000 + b"\n" + b'{"a":' * 20_000 + b"\n") == []
 

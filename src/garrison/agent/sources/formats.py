@@ -4,6 +4,7 @@
 |---|---|
 | syslog, generic, snort-fast, apache, iis, squid, syslog-pipe | the line |
 | json | the object in compact form, with `<label>` values at its end; other lines are dropped |
+| audit | consecutive records with the same audit id, joined by a space |
 | multi-line:N | N lines joined by a space |
 | multi-line-regex | the lines from one match of `<multiline_regex>` to the next, joined according to its `replace` |
 
@@ -29,6 +30,9 @@ PLAIN = frozenset({"syslog", "generic", "snort-fast", "apache", "iis", "squid", 
 COMMANDS = frozenset({"command", "full_command"})
 MAX_LINES = 1000
 """Lines of one event. Half as many split long stack traces; twice as many keep more lines in memory."""
+AUDIT_QUIET_S = 1.0
+"""Wait for more records of an audit event. Half splits events of a busy auditd; twice delays the last event."""
+_AUDIT_ID = re.compile(rb"(?:node=\S+ )?type=\S+ msg=audit\(([0-9.:]+)\)")
 _MULTI_LINE = re.compile(r"multi-line:\s*([0-9]{1,6})")
 
 
@@ -117,6 +121,31 @@ class MultiLineFormat:
         return [EventText(text, self._end)]
 
 
+class AuditFormat:
+    """Consecutive records with the same audit id make one event. A line without an id is an event of its own."""
+
+    def __init__(self) -> None:
+        self._records = MultiLineFormat(MAX_LINES)
+        self._id: bytes | None = None
+        self._size = 0
+
+    @property
+    def quiet_s(self) -> float | None:
+        return AUDIT_QUIET_S if self._size else None
+
+    def feed(self, line: LogLine) -> list[EventText]:
+        found = _AUDIT_ID.match(line.text)
+        continues = found and found[1] == self._id and self._size + len(line.text) <= MAX_LINE_BYTES
+        done = [] if continues else self.finish()
+        self._id = found[1] if found else None
+        self._size += len(line.text) + 1
+        return done + self._records.feed(line)
+
+    def finish(self) -> list[EventText]:
+        self._size = 0
+        return self._records.finish()
+
+
 SEPARATORS = {"no-replace": b"\n", "none": b"", "wspace": b" ", "tab": b"\t"}
 """Separator between the lines of an event, by the `replace` of `<multiline_regex>`."""
 
@@ -171,6 +200,8 @@ def make_format(config: LocalfileConfig) -> Format | None:
     log_format = config.log_format
     if log_format in PLAIN:
         return PlainFormat()
+    if log_format == "audit":
+        return AuditFormat()
     if log_format == "json":
         return JsonFormat({label.key: label.value for label in config.labels})
     if log_format == "multi-line-regex":

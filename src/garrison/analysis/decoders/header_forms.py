@@ -11,6 +11,7 @@
     Dec 29 10:00:01 fe80::1 prog: text                                a host that is an IPv6 address
     <34>Dec 29 10:00:01 host prog: text                               a priority that no receiver removed
     2026-12-18 15:22:52,009 fail2ban.actions    [1452]: text          no host: Python's logging
+    <189>52: Oct 10 12:34:56.789 UTC: host LEEF:2.0|text              any of these parts before a device's format
 
 `predecode` cuts at fixed positions, as stock decoders expect, so it cuts some of these in the middle of a word.
 Source: RFC 5424 6; RFC 3164 4.1; RFC 3339 5.6; spec/analysis-1-decoding.md 2.1; output of the named programs.
@@ -34,6 +35,8 @@ _FACILITY = (
     rb"(?:kern|user|mail|daemon|auth|syslog|lpr|news|uucp|cron|authpriv|ftp|local[0-7])"
     rb"\.(?:emerg|alert|crit|err|warn|notice|info|debug) "
 )
+_NGINX_HOST = _NAME + rb' (?=\w++: (?:[0-9a-f.:]++ - |\d{4}/\d\d/\d\d |\{"))'
+"""nginx writes its own host name, which may differ from the name that the syslog daemon puts before it."""
 _PRIORITY = rb"(?:<\d{1,3}>)?"
 _STRUCTURED = rb'(?:-|(?:\[(?:[^"\]\\]|\\.|"(?:[^"\\]|\\.)*+")*+\])++)'
 
@@ -49,6 +52,10 @@ _SYSLOG = re.compile(
     + _HOST
     + rb") (?:(?P=host) |"
     + _FACILITY
+    + rb"|"
+    + _ESXI_LEVEL
+    + rb"|"
+    + _NGINX_HOST
     + rb")?(?:: (?=%)|(?=CEF:\d)|(?P<program>"
     + _NAME
     + rb")(?:\[\d++\]|\])?: ?)"
@@ -81,13 +88,37 @@ _RELAYED = re.compile(
     + rb" (?=<\d{1,3}>|1 \d{4}-|\d{4}-\d\d-\d\dT|[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d )"
 )
 _PYTHON = re.compile(rb"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}) (" + _NAME + rb") {2,}\[\d++\]: ")
-
+_DEVICE = re.compile(
+    _PRIORITY
+    + rb"(?:\d++: |:)?(?:[*.]?(?P<stamp>"
+    + _ZONED
+    + rb"|"
+    + _MONTHLY
+    + rb")(?:\.\d++)?(?: (?:UTC|[A-Z]{1,3}T))?:? ++(?:"
+    + _ZONED
+    + rb" )?)?(?:(?P<host>"
+    + _HOST
+    + rb"):? ++)?(?:: )?"
+    # CEF, LEEF, Cisco, FortiGate, Check Point, PAN-OS, MikroTik
+    + rb"(?=CEF: ?\d\||LEEF: ?\d|%[A-Z]++-|date=\d|logver=\d"
+    + rb"|time=\d++\||\d*+,\d{4}/\d\d/|[a-z0-9]++,(?:info|warning|error)[, ])"
+)
 
 _FIRST_BYTES = frozenset(b"<0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ")
 
 
 def read_header(message: bytes) -> Header | None:
     """Return the header if it has one of these forms, else None."""
+    header = _syslog_header(message)
+    if header is not None and header.program_name not in (b"CEF", b"LEEF"):
+        return header
+    found = _DEVICE.match(message)
+    if found is None or not found.end():
+        return header
+    return Header(message[found.end() :], found["stamp"], found["host"], None, False)
+
+
+def _syslog_header(message: bytes) -> Header | None:
     if not message or message[0] not in _FIRST_BYTES:
         return None
     first = message[:1]

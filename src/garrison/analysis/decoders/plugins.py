@@ -1,4 +1,4 @@
-"""Decoders written in code: JSON, SonicWall, PF, Symantec Web Security, forwarded alerts. Pure.
+"""Decoders written in code: JSON, name=value, CEF, SonicWall, PF, Symantec Web Security, forwarded alerts. Pure.
 
 Each function gets the event, the text after the decoder's offset (None: nothing to read) and the decoder with the
 options. Source: spec/analysis.md 7.
@@ -7,17 +7,21 @@ options. Source: spec/analysis.md 7.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, Final
 
 from garrison.analysis.decoders import cjson
-from garrison.analysis.decoders.fields import FIELD_NAMES, Name, add_field, raw_text
+from garrison.analysis.decoders.device_formats import FieldPair, event_format_values, named_values
+from garrison.analysis.decoders.fields import FIELD_NAMES, Name, add_dynamic, add_field, raw_text
 from garrison.analysis.decoders.members import Members
 from garrison.analysis.event import FORWARDED, Event, ForwardedAlert
 from garrison.analysis.patterns.languages import RegexPattern
 from garrison.analysis.program import DecoderNode
 
 Plugin = Callable[[Event, bytes | None, DecoderNode], None]
+
+ENVELOPE: Final = "Envelope_Decoder"
+"""After this plugin the analyzer runs the decoders once more, on the inner log."""
 
 MAX_CSV_BYTES = 65_535
 """Length of a joined array, fixed by the specification: longer ones are dropped."""
@@ -136,6 +140,42 @@ def _fill_static(event: Event, name: str, shown: str) -> bool:
     else:
         return False
     return True
+
+
+def decode_envelope(event: Event, text: bytes | None, owner: DecoderNode) -> None:
+    """Add the members of an entry of `journalctl -o json` or of Docker's json-file log, and make its text the log."""
+    decode_json(event, text, owner)
+    members = event.by_name
+    inner = members.get(b"message") or members.get(b"log") or b""
+    event.log = inner.rstrip(b"\r\n")
+    event.size = len(event.log)
+    event.program_name = members.get(b"syslog_identifier") or members.get(b"_comm")
+
+
+def decode_named_values(event: Event, text: bytes | None, owner: DecoderNode) -> None:
+    """Add the pairs `name=value` as fields."""
+    _add_pairs(event, named_values(text or b""))
+
+
+def decode_event_format(event: Event, text: bytes | None, owner: DecoderNode) -> None:
+    """Add the header and the attributes of a CEF or LEEF event as fields."""
+    pairs = event_format_values(text or b"")
+    if pairs is None:
+        event.refusal = "incomplete CEF or LEEF header"
+    else:
+        _add_pairs(event, pairs)
+
+
+def _add_pairs(event: Event, pairs: Iterable[FieldPair]) -> None:
+    """Add the pairs that have a value. The first of equal names counts, so that later text cannot replace a field."""
+    for name, value in pairs:
+        if not name or not value or value == b"N/A":
+            continue
+        static = "dstuser" if name == b"user" else _JSON_STATIC.get(name.lower().decode("latin-1"))
+        if static is not None:
+            event.static.setdefault(static, value)
+        elif name.lower() not in event.by_name:
+            add_dynamic(event, name, value)
 
 
 _SONIC_HEAD = RegexPattern(rb"pri=(\d) c=(\d+) m=(\d+) ")
@@ -268,4 +308,7 @@ PLUGINS: dict[str, Plugin] = {
     "PF_Decoder": decode_pf,
     "SymantecWS_Decoder": decode_symantec,
     "OSSECAlert_Decoder": decode_forwarded_alert,
+    "KeyValue_Decoder": decode_named_values,
+    "CEF_Decoder": decode_event_format,
+    ENVELOPE: decode_envelope,
 }

@@ -31,7 +31,9 @@ Finder = Callable[[bytes], int]
 Search = Callable[[bytes], Any]
 """Returns None or a match with `start()`, `end()` and `groups()`."""
 
-_COMMON_SYNTAX = re.compile(rb"(?:[^\\\x80-\xff]|\\[dDwWsSbBAztnrf]|\\[^\w\x80-\xff])*+", re.DOTALL)
+_COMMON_SYNTAX = re.compile(
+    rb"(?:[^\\\x80-\xff]|\\[dDwWsSbBAztnrf]|\\x[0-7][0-9a-f]|\\[^\w\x80-\xff])*+", re.DOTALL
+)
 _EXCEPTIONS = re.compile(rb"\{,|\[:\^|\(\?[a-zA-Z]*[xJn]")
 """Syntax that PCRE2 and RE2 interpret alike, and exceptions that only look like it."""
 

@@ -5,6 +5,7 @@ Source: spec/analysis.md 5.5; docs/decisions/008-pattern-engines.md.
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pcre2
@@ -21,6 +22,11 @@ MAX_SCANNED_AT_A_PLACE = 1_000_000_000
 """Estimated bytes that PCRE2 may read from one start position. Halved: matches are missed; doubled: one log costs
 more.
 """
+
+_ONE_CHARACTER = re.compile(rb"\\[^A]|\[\^?+\]?+(?:\\.|[^\]\\])*+\]", re.DOTALL)
+_INNER_GROUP = re.compile(rb"\([^()]*\)")
+_UNCLEAR = re.compile(rb"\\[QEc]|\[:\^?[a-z]+:\]|\(\*|\(\?(?:[#C]|[\^a-zA-Z]*[mx])")
+"""Syntax that changes the meaning of `^`, or that can hide a bracket."""
 
 
 class Pcre2Pattern(Pattern):
@@ -41,7 +47,7 @@ class Pcre2Pattern(Pattern):
         self._required: frozenset[bytes] | None = None
         self._linear: Search | None = None
         self._is_linear_made = False
-        self._is_cheap = _is_cheap(source)
+        self._is_cheap = False
 
     def _counted(self, length: int) -> Any:
         """Return the pattern with a limit for subjects of about `length` bytes.
@@ -72,6 +78,7 @@ class Pcre2Pattern(Pattern):
             return None
         if not self._is_linear_made:
             self._linear = search_like_pcre2(self.source)
+            self._is_cheap = _is_cheap(self.source)
             self._is_linear_made = True
         linear = self._linear
         if linear is not None and b"\v" not in subject and not subject.endswith(b"\n"):
@@ -130,9 +137,21 @@ class Pcre2Pattern(Pattern):
         return None
 
 
+def is_anchored(source: bytes) -> bool:
+    """Return True if every branch of a valid pattern begins at the start of the subject; False also if unsure."""
+    if b"|" not in source:
+        return source.removeprefix(b"(?i)").startswith((b"^", rb"\A")) and b"(?m" not in source
+    if _UNCLEAR.search(source):
+        return False
+    outline, groups = _ONE_CHARACTER.sub(b".", source.removeprefix(b"(?i)")), 1
+    while groups:
+        outline, groups = _INNER_GROUP.subn(b".", outline)
+    return all(branch.startswith((b"^", rb"\A")) for branch in outline.split(b"|"))
+
+
 def _is_cheap(source: bytes) -> bool:
     """Return True if only the start of a subject is tried, or if nothing in the pattern repeats."""
-    if source.startswith((b"^", rb"\A")) and b"|" not in source and b"(?m" not in source:
+    if is_anchored(source):
         return True
     plain = source.removeprefix(b"(*UTF)").replace(rb"\N{U+", b"")
     return not any(byte in b"*+{" for byte in plain)

@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
-from garrison.analysis.event import Event
+from garrison.analysis.event import STATIC_FIELDS, Event
 from garrison.analysis.patterns.languages import Pattern
 from garrison.analysis.program import Test
 
@@ -62,6 +62,12 @@ SPECIAL: dict[str, Value] = {
 def value_of(name: str) -> Value:
     """Return the getter of the value that a condition of that name reads."""
     return SPECIAL.get(name) or static(name)
+
+
+def named(name: bytes) -> Value:
+    """Return the getter of any field by its name: a static field, one of SPECIAL, or else a dynamic field."""
+    word = name.decode("latin-1")
+    return value_of(word) if word in STATIC_FIELDS or word in SPECIAL else dynamic(name)
 
 
 def value_at(subject: str | bytes) -> Value:
@@ -117,6 +123,11 @@ def _mask(version: int, suffix: str) -> int | None:
         return None
     bits = int(suffix[:4]) if suffix else width
     return (1 << width) - (1 << (width - bits))
+
+
+def is_address(text: bytes) -> bool:
+    """Return True for an IPv4 or IPv6 address without a zone."""
+    return _address(text) is not None
 
 
 def _address(text: bytes) -> tuple[int, int] | None:

@@ -15,9 +15,11 @@ from garrison.analysis.fault_report import CATEGORIES, LANGUAGES, FaultReport, l
 from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, STRING, MatchPattern
 from garrison.analysis.program import RuleCondition, Test
 from garrison.analysis.rules import cdb, conditions
+from garrison.analysis.rules.alias import compile_alias
 from garrison.analysis.rules.conditions import BadCondition
 from garrison.analysis.rules.draft import PATTERNS, Networks, RepeatedOption, RuleDraft, compile_or_report
 from garrison.analysis.rules.text import CORRELATION_OPTIONS, ListCondition
+from garrison.analysis.rules.throttle import ThrottleOption
 from garrison.analysis.syntax import RuleElementNode
 
 MAX_FIRST_BYTES, MAX_PIECE_BYTES = 2_047, 2_048
@@ -37,6 +39,7 @@ LIST_FIELDS = (
 
 _LANGUAGE = {"regex": OSREGEX, "action": STRING}
 _NUMBER = re.compile(rb"[0-9]+")
+_SECONDS = re.compile(rb"[1-9][0-9]{0,5}")
 _NO_EFFECT = {
     "same_agent": "events of one agent are compared by default; <global_frequency/> compares those of all agents",
     "not_same_agent": "use <global_frequency/> to compare events of all agents",
@@ -273,6 +276,44 @@ def _all_agents(child: RuleElementNode, draft: RuleDraft) -> None:
     draft.rule.crosses_agents = True
 
 
+def _listed_fields(child: RuleElementNode) -> tuple[conditions.Value, ...]:
+    return tuple(conditions.named(name.strip()) for name in child.text.split(b",") if name.strip())
+
+
+def _throttle(child: RuleElementNode, draft: RuleDraft) -> None:
+    given = {name.lower(): value for name, value in child.attributes}
+    seconds, series, opens = given.pop("timeframe", b""), given.pop("series", b""), given.pop("opens", b"yes")
+    if given:
+        found = f"unknown attribute {shown(min(given))} of <throttle>"
+        draft.report.error(child.spot, found, "use only timeframe, series and opens")
+    elif not _SECONDS.fullmatch(seconds):
+        draft.report.error(
+            child.spot, f'timeframe="{shown(seconds)}" of <throttle>', "use 1 to 999999 seconds"
+        )
+    elif opens != b"yes" and not (opens == b"no" and series):
+        draft.report.error(
+            child.spot, f'opens="{shown(opens)}" of <throttle>', "use yes, or no with a series"
+        )
+    else:
+        draft.rule.throttle = ThrottleOption(
+            series=series or b"%d" % draft.rule.id,
+            timeframe_s=int(seconds),
+            values=_listed_fields(child),
+            opens=opens == b"yes",
+        )
+
+
+def _alias(child: RuleElementNode, draft: RuleDraft) -> None:
+    name, sources = child.attribute("name"), _listed_fields(child)
+    if not name or not sources:
+        expected = 'expected <alias name="srcip">FIELD, FIELD</alias>'
+        draft.report.error(child.spot, "<alias> without a name or without fields", expected)
+    elif name.decode("latin-1") in conditions.SPECIAL:
+        draft.report.error(child.spot, f"<alias> cannot set {shown(name)}", "use a field such as dstuser")
+    else:
+        draft.rule.aliases.append(compile_alias(name, sources))
+
+
 _READERS: dict[str, Callable[[RuleElementNode, RuleDraft], None]] = {
     "decoded_as": _decoded_as,
     "category": _category,
@@ -291,6 +332,8 @@ _READERS: dict[str, Callable[[RuleElementNode, RuleDraft], None]] = {
     "if_fts": _fts,
     "check_diff": _difference,
     "global_frequency": _all_agents,
+    "throttle": _throttle,
+    "alias": _alias,
 }
 
 

@@ -50,6 +50,8 @@ class RuleBuilder:
             lookups=lookups,
             is_silent=text.is_silent,
             ignore_s=text.ignore_s,
+            throttle=text.throttle,
+            aliases=tuple(text.aliases),
             describe=compile_description(description),
             definition=(old.definition if old is not None else b"") + text.definition,
         )

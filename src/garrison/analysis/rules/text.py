@@ -6,12 +6,14 @@ Source: spec/analysis.md 9; spec/analysis-2-rules.md 2.
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from garrison.analysis.event import MitreMark
+from garrison.analysis.event import Event, MitreMark
 from garrison.analysis.patterns.languages import MatchPattern, Pattern
 from garrison.analysis.program import RuleCondition
 from garrison.analysis.rules.conditions import Value
+from garrison.analysis.rules.throttle import ThrottleOption
 from garrison.analysis.syntax import RuleElementNode, Spot
 
 NO_SPOT = Spot(0, 0)
@@ -102,6 +104,8 @@ class RuleText:
     frequency: int | None = None
     timeframe_s: int | None = None
     ignore_s: int = 0
+    throttle: ThrottleOption | None = None
+    aliases: list[Callable[[Event], None]] = field(default_factory=list)
     is_silent: bool = False
     overwrites: bool = False
     same: set[str] = field(default_factory=set)

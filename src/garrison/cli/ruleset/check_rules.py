@@ -13,6 +13,7 @@ from garrison.cli.fault_text import source_lines, with_source_line
 from garrison.cluster.control.client import find_home
 from garrison.config.load import load_manager
 from garrison.ground.errors import ConfigError, RuleError
+from garrison.ruleset import FOLDER
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -62,9 +63,7 @@ def _source(arguments: argparse.Namespace) -> Source | None:
     folder = Path(arguments.folder) if arguments.folder else None
     if folder is None or (folder / "etc/ossec.conf").is_file():
         home = find_home(str(folder) if folder is not None else arguments.home)
-        config = load_manager(home).config
-        timeframe_s = config.internal.analysisd_default_timeframe_s
-        return load_ruleset(config.ruleset, config.alerts, home, timeframe_s=timeframe_s)
+        return _home_source(home)
     if not folder.is_dir():
         print(f"{folder}: not a folder", file=sys.stderr)
         return None
@@ -72,6 +71,17 @@ def _source(arguments: argparse.Namespace) -> Source | None:
         print(f"{folder}: it has no rules/, no ruleset.json and no etc/ossec.conf", file=sys.stderr)
         return None
     return load_folder(folder)
+
+
+def installed_source(home: Path) -> Source:
+    """Return the ruleset of a node's home folder; the starter ruleset if the folder has no configuration."""
+    return _home_source(home) if (home / "etc/ossec.conf").is_file() else load_folder(FOLDER)
+
+
+def _home_source(home: Path) -> Source:
+    config = load_manager(home).config
+    timeframe_s = config.internal.analysisd_default_timeframe_s
+    return load_ruleset(config.ruleset, config.alerts, home, timeframe_s=timeframe_s)
 
 
 def _count(number: int, noun: str) -> str:

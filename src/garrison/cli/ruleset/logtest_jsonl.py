@@ -1,5 +1,6 @@
 """Tests many logs with a ruleset: one JSON object per line, as for a corpus.
 
+    {"id", "log", "location", "queue"}
         ->  {"id", "decoder", "rule_id", "level", "answers": [{"alert": true, "output": {...}}, ...]}
 
 The logs of one line share a session; each line starts a new one.
@@ -17,12 +18,15 @@ from garrison.alerts.json_text import encode_json
 from garrison.alerts.record import Context, log_test_object
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.explain import explain_lines
+from garrison.analysis.modules.dispatch import DECODERS
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
 from garrison.analysis.trace import Trace, TracingAnalyzer
 
 CONTEXT = Context(manager_name="manager", cluster_name="wazuh", node_name="node01")
 HOST = b"manager"
+QUEUES = ("1", "2", *DECODERS)
+"""Log lines, syslog from the network, and the modules of agents; `f` is the Windows event channel."""
 
 
 def answer_lines(program: Program, lines: Iterable[bytes], *, explains: bool = False) -> int:
@@ -32,18 +36,18 @@ def answer_lines(program: Program, lines: Iterable[bytes], *, explains: bool = F
         if not line.strip():
             continue
         try:
-            identity, logs, location = _request(line)
+            identity, logs, location, queue = _request(line)
         except (ValueError, RecursionError) as error:
             print(f"line {number}: invalid request: {error}", file=sys.stderr)
             status = 1
             continue
-        answer = answer_all(program, logs, location, explains=explains)
+        answer = answer_all(program, logs, location, queue=queue, explains=explains)
         sys.stdout.buffer.write(encode_json({"id": identity, **answer}) + b"\n")
     sys.stdout.buffer.flush()
     return status
 
 
-def _request(line: bytes) -> tuple[Any, list[str], str]:
+def _request(line: bytes) -> tuple[Any, list[str], str, str]:
     request = json.loads(line)
     if not isinstance(request, dict):
         raise ValueError("expected an object")
@@ -54,11 +58,14 @@ def _request(line: bytes) -> tuple[Any, list[str], str]:
     location = request.get("location", "stdin")
     if not isinstance(location, str):
         raise ValueError("'location' must be a text")
-    return request.get("id"), logs, location
+    queue = request.get("queue", "1")
+    if queue not in QUEUES:
+        raise ValueError(f"'queue' must be one of the texts {', '.join(QUEUES)}")
+    return request.get("id"), logs, location, queue
 
 
 def answer_all(
-    program: Program, logs: Sequence[str], location: str, *, explains: bool = False
+    program: Program, logs: Sequence[str], location: str, *, queue: str = "1", explains: bool = False
 ) -> dict[str, Any]:
     """Return the answers to logs of one new session; decoder, rule and level are those of the last log."""
     tracer = TracingAnalyzer(program, host_name=HOST, is_log_test=True) if explains else None
@@ -67,7 +74,7 @@ def answer_all(
     verdict: Verdict | None = None
     for log in logs:
         arrival = Arrival(
-            queue="1",
+            queue=queue,
             location=location.encode("utf-8", "surrogateescape"),
             message=log.encode("utf-8", "surrogateescape"),
             at=time.time(),

@@ -1,11 +1,12 @@
 <!--
-  PAM, whatever program uses it:
+  PAM, in any program:
     pam_unix(sshd:auth): authentication failure; logname= uid=0 euid=0 tty=ssh ruser= rhost=203.0.113.9  user=root
     pam_unix(sudo:session): session opened for user root by ana(uid=1000)
   and in the old form, where the module is part of the program's name:
     sshd(pam_unix)[411]: authentication failure; ...
-  Stands first, so that these lines are PAM's also where the program has a decoder of its own.
+  This file sorts first, so that it also decodes the PAM lines of programs that have their own decoder.
 -->
+<!-- Test lines: recorded from Linux-PAM 1.7.0. -->
 
 <decoder name="pam">
   <program_name type="pcre2">\(pam_[a-z0-9]+\)$</program_name>
@@ -16,10 +17,10 @@
   <prematch type="pcre2">^pam_[a-z0-9_]+\([^)]*\): |^PAM \d+ more authentication failures?; |^PAM service\(</prematch>
 </decoder>
 
-<!-- The fields are taken one by one: most of them are empty in most lines. -->
+<!-- Each field has its own pattern, because most fields are empty in most lines. -->
 <decoder name="our-pam-failure">
   <parent>pam</parent>
-  <prematch type="pcre2">authentication failures?; logname=</prematch>
+  <prematch type="pcre2">authentication failures?; (?:logname|user|uid)=</prematch>
   <regex type="pcre2">\brhost=(\S+)</regex>
   <order>srcip</order>
 </decoder>
@@ -67,4 +68,11 @@
   <prematch type="pcre2">account (?:\S+ )?has (?:expired|password expired)|bad username \[|could not identify user</prematch>
   <regex type="pcre2">account (\S+) has|bad username \[([^\]]*)\]|user \(?from getpwnam\((\S+)\)</regex>
   <order>dstuser, dstuser, dstuser</order>
+</decoder>
+
+<decoder name="our-pam-locked">
+  <parent>pam</parent>
+  <prematch type="pcre2">Consecutive login failures for user </prematch>
+  <regex type="pcre2">Consecutive login failures for user (\S+)</regex>
+  <order>dstuser</order>
 </decoder>

@@ -1,9 +1,10 @@
 <!--
-  OpenSSH's server, up to its split into sshd, sshd-session and sshd-auth.
+  The OpenSSH server: sshd, sshd-session (since 9.8) and sshd-auth (since 10.0).
 
-  A user's name is what the other side typed. It may hold blanks and " from 192.0.2.1 port 22", so the patterns
+  The client chooses the user name. It may contain blanks and " from 192.0.2.1 port 22", so the patterns
   below take the name greedily and anchor the address at the end of the line, where only sshd writes.
 -->
+<!-- Test lines: recorded from OpenSSH 10.0p2. -->
 
 <decoder name="sshd">
   <program_name type="pcre2">^sshd(?:-session|-auth)?$</program_name>
@@ -44,7 +45,7 @@
   <order>srcuser</order>
 </decoder>
 
-<!-- syslog folds equal lines: message repeated 5 times: [ Failed password for root from 203.0.113.9 port 22 ssh2] -->
+<!-- syslog joins equal lines: message repeated 5 times: [ Failed password for root from 203.0.113.9 port 22 ssh2] -->
 <decoder name="our-sshd-repeated-unknown">
   <parent>sshd</parent>
   <prematch type="pcre2">^message repeated \d+ times: \[ Failed \S+ for invalid user </prematch>
@@ -111,8 +112,8 @@
 
 <decoder name="our-sshd-closed-user">
   <parent>sshd</parent>
-  <prematch type="pcre2">^(?:Connection (?:closed|reset) by|Disconnected from) (?:authenticating |invalid )?user </prematch>
-  <regex type="pcre2">^(?:Connection (?:closed|reset) by|Disconnected from) (?:authenticating |invalid )?user (.*) (\S+) port (\d+)(?: \[preauth\])?\s*$</regex>
+  <prematch type="pcre2">^(?:Connection (?:closed|reset) by|Disconnected from|Timeout, client not responding from) (?:authenticating |invalid )?user </prematch>
+  <regex type="pcre2">^(?:Connection (?:closed|reset) by|Disconnected from|Timeout, client not responding from) (?:authenticating |invalid )?user (.*) (\S+) port (\d+)(?: \[preauth\])?\s*$</regex>
   <order>srcuser, srcip, srcport</order>
 </decoder>
 
@@ -140,7 +141,7 @@
 <decoder name="our-sshd-root-refused">
   <parent>sshd</parent>
   <prematch type="pcre2">^ROOT LOGIN REFUSED FROM </prematch>
-  <regex type="pcre2">^ROOT LOGIN REFUSED FROM (\S+)(?: port (\d+))?\s*$</regex>
+  <regex type="pcre2">^ROOT LOGIN REFUSED FROM (\S+)(?: port (\d+))?(?: \[preauth\])?\s*$</regex>
   <order>srcip, srcport</order>
 </decoder>
 
@@ -149,4 +150,39 @@
   <prematch type="pcre2">^refused connect from </prematch>
   <regex type="pcre2">^refused connect from \S+ \(([^)]+)\)|^refused connect from (\S+)</regex>
   <order>srcip, srcip</order>
+</decoder>
+
+<decoder name="our-sshd-keyboard">
+  <parent>sshd</parent>
+  <prematch type="pcre2">^error: PAM: </prematch>
+  <regex type="pcre2">^error: PAM: [^:]{1,80}? for (?:illegal user )?(.*) from (\S+)\s*$</regex>
+  <order>dstuser, srcip</order>
+</decoder>
+
+<decoder name="our-sshd-dropped">
+  <parent>sshd</parent>
+  <prematch type="pcre2">^drop connection #</prematch>
+  <regex type="pcre2">^drop connection #\d+ from \[([0-9a-fA-F.:]*[0-9a-fA-F])\]:(\d+) on \S+ (.*\S)</regex>
+  <order>srcip, srcport, reason</order>
+</decoder>
+
+<decoder name="our-sshd-penalty">
+  <parent>sshd</parent>
+  <prematch type="pcre2">^srclimit_penalise: |^ipv[46]: new </prematch>
+  <regex type="pcre2">^(?:srclimit_penalise: )?(?:ipv[46]: new )?([0-9a-fA-F.:]*[0-9a-fA-F])/\d</regex>
+  <order>srcip</order>
+</decoder>
+
+<decoder name="our-sshd-peer">
+  <parent>sshd</parent>
+  <prematch type="pcre2">^(?:fatal: )?Timeout before authentication for |^Connection from </prematch>
+  <regex type="pcre2">^(?:Connection from|(?:fatal: )?Timeout before authentication for(?: connection from)?) ([0-9a-fA-F.:]*[0-9a-fA-F])(?: port (\d+))?</regex>
+  <order>srcip, srcport</order>
+</decoder>
+
+<decoder name="our-sshd-account">
+  <parent>sshd</parent>
+  <prematch type="pcre2">^fatal: Access denied for user </prematch>
+  <regex type="pcre2">^fatal: Access denied for user (\S+) by PAM</regex>
+  <order>dstuser</order>
 </decoder>

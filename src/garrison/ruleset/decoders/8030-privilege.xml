@@ -6,23 +6,24 @@
          Successful su for root by ana      FAILED su for root by ana               (shadow)
          + /dev/pts/0 ana:root              - /dev/pts/0 ana:root                   (shadow, older)
 -->
+<!-- Test lines: recorded from sudo 1.9.16p2 and sudo-rs 0.2.5. Written for polkit 126. -->
 
 <decoder name="sudo">
-  <program_name type="pcre2">^sudo$</program_name>
+  <program_name type="pcre2">^sudo(?:-rs)?$</program_name>
 </decoder>
 
-<!-- The words between the user and TTY= are sudo's complaint, if there is one; the command is the last of the line. -->
+<!-- A reason for a refusal follows the user. TTY= is missing without a terminal; sudo-rs then writes two blanks. -->
 <decoder name="our-sudo-command">
   <parent>sudo</parent>
-  <prematch type="pcre2">^\s*\S+ : (?:[^;]* ; )?TTY=</prematch>
-  <regex type="pcre2">^\s*(\S+) : (?:[^;]* ; )?TTY=(\S+) ; PWD=(.*?) ; USER=(\S+) ; (?:.*? ; )??COMMAND=(.*?)\s*$</regex>
+  <prematch type="pcre2">^\s*\S+ : (?:[^;]* ; ){0,4}? ?PWD=</prematch>
+  <regex type="pcre2">^\s*(\S+) : (?:[^;=]* ; )? ?(?:HOST=\S+ ; )?(?:TTY=(\S+) ; +)?(?:CHROOT=\S+ ; )?PWD=(.*?) ; USER=(\S+) ; (?:.*? ; )??COMMAND=(.*?)\s*$</regex>
   <order>srcuser, tty, pwd, dstuser, command</order>
   <fts>name, srcuser, dstuser, location</fts>
   <ftscomment>A user ran something as another user through sudo for the first time.</ftscomment>
 </decoder>
 
 <decoder name="su">
-  <program_name type="pcre2">^su$</program_name>
+  <program_name type="pcre2">^su(?:-rs)?$</program_name>
 </decoder>
 
 <decoder name="our-su-linux">
@@ -44,4 +45,29 @@
   <prematch type="pcre2">^[+-] \S+ \S+[:-]\S+\s*$</prematch>
   <regex type="pcre2">^[+-] (\S+) ([^\s:-]+)[:-](\S+)\s*$</regex>
   <order>tty, srcuser, dstuser</order>
+</decoder>
+
+<!-- polkit authorizes run0 and pkexec. -->
+<decoder name="polkit">
+  <program_name type="pcre2">^(?:polkitd(?:\(authority=local\))?|pkexec)$</program_name>
+</decoder>
+
+<decoder name="our-polkit-action">
+  <parent>polkit</parent>
+  <prematch type="pcre2">^Operator of </prematch>
+  <regex type="pcre2"> authorization for action (\S+)</regex>
+  <order>action</order>
+</decoder>
+
+<decoder name="our-polkit-action">
+  <parent>polkit</parent>
+  <regex type="pcre2">\(owned by unix-user:([^\s)]+)\)\s*$</regex>
+  <order>srcuser</order>
+</decoder>
+
+<decoder name="our-polkit-command">
+  <parent>polkit</parent>
+  <prematch type="pcre2"> \[USER=</prematch>
+  <regex type="pcre2">^(\S+): [^\[]*\[USER=([^\]]*)\] .*?\[COMMAND=(.*)\]</regex>
+  <order>srcuser, dstuser, command</order>
 </decoder>

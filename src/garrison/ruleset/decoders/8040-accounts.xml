@@ -5,6 +5,7 @@
     usermod: add 'ana' to group 'sudo'          userdel: delete user 'ana'
     groupdel: group 'ops' removed               passwd: password for 'ana' changed by 'root'
 -->
+<!-- Test lines: recorded from shadow 4.17.4. -->
 
 <decoder name="useradd">
   <program_name type="pcre2">^(?:useradd|adduser|newusers)$</program_name>
@@ -91,8 +92,8 @@
 
 <decoder name="our-usermod-change">
   <parent>usermod</parent>
-  <prematch type="pcre2">^(?:change|lock|unlock) user </prematch>
-  <regex type="pcre2">^(?:change|lock|unlock) user '([^']*)'</regex>
+  <prematch type="pcre2">^(?:changed?|lock|unlock) user </prematch>
+  <regex type="pcre2">^(?:changed?|lock|unlock) user '([^']*)'</regex>
   <order>dstuser</order>
 </decoder>
 

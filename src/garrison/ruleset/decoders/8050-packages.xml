@@ -34,7 +34,7 @@
   <order>action, package</order>
 </decoder>
 
-<!-- yum.log has no host: what the header's reader takes for the program is the action. -->
+<!-- yum.log has no host, so the header parser reads the action as the program. -->
 <decoder name="yum-log">
   <program_name type="pcre2">^(?:Installed|Updated|Erased)$</program_name>
 </decoder>
@@ -71,7 +71,7 @@
   <order>action, package, version</order>
 </decoder>
 
-<!-- Only what cannot be another program's line: words like "Error:" begin many logs. -->
+<!-- The pattern is narrow, because words such as "Error:" begin the logs of many programs. -->
 <decoder name="apt-history">
   <prematch type="pcre2">^Commandline: \S*(?:apt|aptitude|unattended-upgrade|packagekit|synaptic|dpkg)\S*(?: |$)|^(?:Install|Upgrade|Remove|Purge|Reinstall|Downgrade): \S+:\S+ \(|^Error: Sub-process \S*dpkg returned an error code</prematch>
 </decoder>

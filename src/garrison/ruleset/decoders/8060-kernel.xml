@@ -3,34 +3,32 @@
     [1234.567890] [UFW BLOCK] IN=eth0 OUT= MAC=... SRC=203.0.113.9 DST=192.0.2.1 LEN=40 ... PROTO=TCP SPT=4000 DPT=22 ...
     nginx[123]: segfault at 0 ip 00007f... sp 00007f... error 4 in libc.so[7f...]
 -->
+<!-- Test lines: written for Linux 6, AppArmor 4 and UniFi Network 9. -->
 
 <decoder name="kernel">
   <program_name type="pcre2">^kernel$</program_name>
 </decoder>
 
+<!-- UniFi gateways and dmesg show packets without a program name. -->
+<decoder name="kernel">
+  <prematch type="pcre2">^(?:[\w.-]+ )?(?:\[ *\d+\.\d+\] )?\[[\w -]{1,48}\] ?(?:DESCR="[^"]*" ?)?IN=\S* OUT=</prematch>
+</decoder>
+
 <!--
-  Type firewall takes an event to the firewall log and its rules, which want all six fields. What lacks ports
-  (ICMP) or an action stays a plain kernel message with the fields that it has.
+  The action is a word in the free prefix of the packet rule. UniFi writes one letter: Accept, Drop or Reject.
 -->
 <decoder name="our-kernel-firewall">
   <parent>kernel</parent>
   <type>firewall</type>
-  <prematch type="pcre2">\b(?i:block|drop|reject|deny|allow|accept|pass)\w{0,16}+[^=]{0,32}\bIN=\S*+ OUT=\S*+ (?:(?!SRC=)\S++ ){0,8}+SRC=\S++ DST=\S++ (?:(?!PROTO=)\S++ ){0,32}+PROTO=\S++ SPT=\d++ DPT=\d</prematch>
-  <regex type="pcre2">\b((?i:block|drop|reject|deny|allow|accept|pass))\w{0,16}+[^=]{0,32}\bIN=\S*+ OUT=\S*+ </regex>
+  <prematch type="pcre2">IN=\S* OUT=\S* (?:\S+ ){0,8}?SRC=\S+ DST=\S</prematch>
+  <regex type="pcre2">^[^=]{0,128}?(?|-([ADR])(?:-\d+)?\]|(?:\b|_)((?i:block|drop|reject|deny|denied|allow|accept|pass|audit)))</regex>
   <order>action</order>
 </decoder>
 
 <decoder name="our-kernel-firewall">
   <parent>kernel</parent>
-  <regex type="pcre2"> SRC=(\S++) DST=(\S++) (?:(?!PROTO=)\S++ ){0,32}+PROTO=(\S++) SPT=(\d++) DPT=(\d++)</regex>
+  <regex type="pcre2"> SRC=(\S+) DST=(\S+) (?:\S+ ){0,32}?PROTO=(\S+)(?: SPT=(\d+) DPT=(\d+))?</regex>
   <order>srcip, dstip, protocol, srcport, dstport</order>
-</decoder>
-
-<decoder name="our-kernel-packet">
-  <parent>kernel</parent>
-  <prematch type="pcre2">\bIN=\S*+ OUT=\S*+ (?:(?!SRC=)\S++ ){0,8}+SRC=\S++ DST=\S</prematch>
-  <regex type="pcre2"> SRC=(\S++) DST=(\S++) (?:(?!PROTO=)\S++ ){0,32}+PROTO=(\S++)</regex>
-  <order>srcip, dstip, protocol</order>
 </decoder>
 
 <decoder name="our-kernel-segfault">

@@ -3,6 +3,7 @@
     systemd: nginx.service: Failed with result 'exit-code'.       systemd-logind: New session 4 of user ana.
     CRON[411]: (root) CMD (run-parts /etc/cron.hourly)             crontab[411]: (ana) REPLACE (ana)
 -->
+<!-- Test lines: written for systemd 258. -->
 
 <decoder name="systemd">
   <program_name type="pcre2">^systemd$</program_name>
@@ -18,7 +19,7 @@
 <decoder name="our-systemd-verb">
   <parent>systemd</parent>
   <prematch type="pcre2">^(?:Started|Stopped|Reloaded|Failed to start) </prematch>
-  <regex type="pcre2">^(?:Started|Stopped|Reloaded|Failed to start) (.*?)\.?\s*$</regex>
+  <regex type="pcre2">^(?:Started|Stopped|Reloaded|Failed to start) (?|(\S+\.[a-z]+) - |(.*?)\.?\s*$)</regex>
   <order>unit</order>
 </decoder>
 
@@ -57,7 +58,7 @@
 <decoder name="our-systemd-logind-session">
   <parent>systemd-logind</parent>
   <prematch type="pcre2">^New session \S+ of user </prematch>
-  <regex type="pcre2">^New session (\S+) of user (.*?)\.?\s*$</regex>
+  <regex type="pcre2">^New session '?([^\s']+)'? of user '?([^']*?)(?:' with class |'?\.?\s*$)</regex>
   <order>session, dstuser</order>
 </decoder>
 
@@ -72,9 +73,9 @@
   <order>dstuser, action, command</order>
 </decoder>
 
-<!-- Old remote services, seen on machines that attackers like. -->
+<!-- Old remote services. -->
 <decoder name="ftpd">
-  <program_name type="pcre2">ftpd$</program_name>
+  <program_name type="pcre2">^(?!vsftpd).*ftpd$</program_name>
 </decoder>
 
 <decoder name="our-ftpd-connection">
@@ -111,4 +112,8 @@
   <prematch type="pcre2">^FAILED LOGIN </prematch>
   <regex type="pcre2">^FAILED LOGIN \(?\S+\)? (?:on '?(\S+?)'? )?(?:FROM \S+ )?FOR '?([^',]+)</regex>
   <order>tty, dstuser</order>
+</decoder>
+
+<decoder name="firewalld">
+  <program_name type="pcre2">^firewalld$</program_name>
 </decoder>

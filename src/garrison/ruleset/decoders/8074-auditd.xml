@@ -1,29 +1,50 @@
 <!--
-  The kernel's audit log, from its file or through syslog:
-    type=USER_LOGIN msg=audit(1795600000.123:45): pid=1 uid=0 auid=1000 ses=1 msg='op=login acct="root" exe="/usr/sbin/sshd"
-    hostname=? addr=203.0.113.9 terminal=ssh res=failed'
+  The audit log, from its file, from the syslog plugin, or from the journal:
+    type=USER_LOGIN msg=audit(1795600000.123:45): pid=1 uid=0 auid=1000 msg='op=login acct="root" ... res=failed'
+  An agent with the log format `audit` joins the records of one event in one line, which then has all fields.
+  Records in separate lines share `id`; later records inherit the user (`srcuser`) and the program (`data`).
 -->
+<!-- Test lines: written for auditd 4.0. -->
 
 <decoder name="auditd">
-  <prematch type="pcre2">^(?:node=\S+ )?type=[A-Z0-9_]+ msg=audit\(\d+\.\d+:\d+\): </prematch>
+  <prematch type="pcre2">^(?:node=\S+ )?type=[A-Z0-9_]+ msg=audit\(\d+\.\d+:\d+\): ?</prematch>
+  <accumulate />
+</decoder>
+
+<decoder name="auditd">
+  <program_name type="pcre2">^audi</program_name>
+  <prematch type="pcre2">^(?:node=\S+ )?type=[A-Z0-9_]+ msg=audit\(\d+\.\d+:\d+\): ?</prematch>
+  <accumulate />
+</decoder>
+
+<decoder name="auditd">
+  <program_name type="pcre2">^audit$</program_name>
+  <prematch type="pcre2">^[A-Z_]{3,32} </prematch>
+  <accumulate />
 </decoder>
 
 <decoder name="our-auditd-fields">
   <parent>auditd</parent>
-  <regex type="pcre2">^(?:node=\S+ )?type=([A-Z0-9_]+) msg=audit\(\d+\.\d+:(\d+)\)</regex>
-  <order>audit.type, audit.id</order>
+  <regex type="pcre2">^(?:node=\S+ )?(?:type=)?([A-Z0-9_]+) (?:msg=audit\((\d+\.\d+:(\d+))\))?</regex>
+  <order>audit.type, id, audit.id</order>
 </decoder>
 
 <decoder name="our-auditd-fields">
   <parent>auditd</parent>
-  <regex type="pcre2"> acct="([^"]*)"</regex>
+  <regex type="pcre2">(?: acct|[ \x1d]ID)="([^"]*)"</regex>
   <order>dstuser</order>
 </decoder>
 
 <decoder name="our-auditd-fields">
   <parent>auditd</parent>
-  <regex type="pcre2"> exe="([^"]*)"</regex>
-  <order>audit.exe</order>
+  <regex type="pcre2">^.*?AUID="(?!unset")([^"]*)"</regex>
+  <order>srcuser</order>
+</decoder>
+
+<decoder name="our-auditd-fields">
+  <parent>auditd</parent>
+  <regex type="pcre2"> exe="(([^"]*))"</regex>
+  <order>audit.exe, data</order>
 </decoder>
 
 <decoder name="our-auditd-fields">
@@ -54,4 +75,40 @@
   <parent>auditd</parent>
   <regex type="pcre2"> audit_enabled=(\d)</regex>
   <order>audit.enabled</order>
+</decoder>
+
+<decoder name="our-auditd-fields">
+  <parent>auditd</parent>
+  <regex type="pcre2"> comm="([^"]*)"</regex>
+  <order>audit.command</order>
+</decoder>
+
+<decoder name="our-auditd-fields">
+  <parent>auditd</parent>
+  <regex type="pcre2"> argc=\d+ (a0=\S+(?: a\d+=\S+)*)</regex>
+  <order>audit.arguments</order>
+</decoder>
+
+<decoder name="our-auditd-fields">
+  <parent>auditd</parent>
+  <regex type="pcre2"> cwd="([^"]*)"</regex>
+  <order>audit.cwd</order>
+</decoder>
+
+<decoder name="our-auditd-fields">
+  <parent>auditd</parent>
+  <regex type="pcre2"> name="([^"]*)"</regex>
+  <order>file</order>
+</decoder>
+
+<decoder name="our-auditd-fields">
+  <parent>auditd</parent>
+  <regex type="pcre2"> operation="([^"]*)"</regex>
+  <order>action</order>
+</decoder>
+
+<decoder name="our-auditd-fields">
+  <parent>auditd</parent>
+  <regex type="pcre2"> profile="([^"]*)"</regex>
+  <order>profile</order>
 </decoder>

@@ -1,5 +1,5 @@
 <!--
-  What agents and the manager say about themselves:
+  Status reports of agents and the manager:
     ossec: Agent started: 'web01->10.0.0.5'.          wazuh: Agent buffer: '90%'.
     ossec: output: 'df -P': /dev/sda1  41152736 ...   (a command that an agent runs)
 -->

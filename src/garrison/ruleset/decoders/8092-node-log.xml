@@ -1,5 +1,5 @@
 <!--
-  What a node writes into its own logs:
+  The logs of a node:
     2026/11/25 01:51:24 wazuh-managerd: WARNING: (1408): Invalid ID 007 for the source ip: '203.0.113.9' (name 'web').
     2026/11/25 01:51:24 INFO: [Master] [Main] This node (node01) is the master now
 -->
@@ -8,7 +8,7 @@
   <prematch type="pcre2">^\d{4}/\d\d/\d\d \d\d:\d\d:\d\d (?:wazuh-\w+: )?(?:DEBUG|INFO|WARNING|ERROR|CRITICAL): </prematch>
 </decoder>
 
-<!-- The text of a line may hold what a peer typed: an address is taken only from where the node itself puts it. -->
+<!-- A line may contain text from a peer, so the patterns read an address only at fixed positions. -->
 <decoder name="our-node-log-fields">
   <parent>node-log</parent>
   <regex type="pcre2">^\S+ \S+ (?:wazuh-\w+: )?([A-Z]+): </regex>

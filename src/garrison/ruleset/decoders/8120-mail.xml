@@ -3,18 +3,19 @@
     postfix/smtpd[9]: warning: unknown[203.0.113.9]: SASL LOGIN authentication failed: UGFzc3dvcmQ6
     postfix/smtpd[9]: NOQUEUE: reject: RCPT from unknown[203.0.113.9]: 454 4.7.1 <a@example.org>: Relay access denied; ...
     dovecot: imap-login: Disconnected (auth failed, 3 attempts in 12 secs): user=<ana>, method=PLAIN, rip=203.0.113.9, lip=...
-  Names of clients and users come from outside: an address is taken from the brackets behind the first name.
+  Clients choose their host and user names, so the patterns read the address in the first brackets.
 -->
+<!-- Test lines: recorded from Postfix 3.10.13 and Dovecot 2.4.1. -->
 
 <decoder name="postfix">
-  <program_name type="pcre2">^postfix(?:-\w+)?/</program_name>
+  <program_name type="pcre2">^postfix(?:-[\w-]+)?(?:/|$)</program_name>
 </decoder>
 
 <decoder name="our-postfix-sasl">
   <parent>postfix</parent>
-  <prematch type="pcre2">^warning: [^\s\[]*\[[0-9a-fA-F.:]+\]: SASL </prematch>
-  <regex type="pcre2">^warning: [^\s\[]*\[([0-9a-fA-F.:]+)\]: SASL (\S+) authentication failed</regex>
-  <order>srcip, method</order>
+  <prematch type="pcre2">^warning: [^\s\[]*\[[0-9a-fA-F.:]+\](?::\d+)?: SASL </prematch>
+  <regex type="pcre2">^warning: [^\s\[]*\[([0-9a-fA-F.:]+)\](?::\d+)?: SASL (\S+) authentication failed(?:.*?, sasl_username=(\S+))?</regex>
+  <order>srcip, method, dstuser</order>
 </decoder>
 
 <decoder name="our-postfix-reject">
@@ -24,10 +25,17 @@
   <order>srcip, id</order>
 </decoder>
 
+<decoder name="our-postfix-login">
+  <parent>postfix</parent>
+  <prematch type="pcre2">^\w+: client=</prematch>
+  <regex type="pcre2">^\w+: client=[^\s\[]*\[([0-9a-fA-F.:]*[0-9a-fA-F])\](?::\d+)?(?:, sasl_method=([\w-]+), sasl_username=([^\s,]+))?</regex>
+  <order>srcip, method, dstuser</order>
+</decoder>
+
 <decoder name="our-postfix-client">
   <parent>postfix</parent>
-  <prematch type="pcre2">^(?:connect|disconnect|lost connection after \S+|too many errors after \S+|timeout after \S+|improper command pipelining after \S+) from </prematch>
-  <regex type="pcre2"> from [^\s\[]*\[([0-9a-fA-F.:]+)\]</regex>
+  <prematch type="pcre2">^[^\[]{0,128} (?:from|for) [^\s\[]*\[</prematch>
+  <regex type="pcre2">^[^\[]*\[([0-9a-fA-F.:]*[0-9a-fA-F])\]</regex>
   <order>srcip</order>
 </decoder>
 
@@ -35,15 +43,27 @@
   <program_name type="pcre2">^dovecot$|^(?:imap|pop3|managesieve|submission)-login$</program_name>
 </decoder>
 
+<!-- Dovecot's own log file has no host and no program. -->
+<decoder name="dovecot">
+  <prematch type="pcre2">^auth(?:-worker)?\([^)]*\)\S*: (?:Info|Error): </prematch>
+</decoder>
+
+<decoder name="our-dovecot-auth">
+  <parent>dovecot</parent>
+  <prematch type="pcre2">^auth(?:-worker)?[(:]</prematch>
+  <regex type="pcre2">\(([^\s,()]{1,256}),([0-9a-fA-F.:]*[0-9a-fA-F])[,)]</regex>
+  <order>dstuser, srcip</order>
+</decoder>
+
+<!-- A user name may contain ", rip=", so the last address counts. -->
 <decoder name="our-dovecot-login">
   <parent>dovecot</parent>
   <regex type="pcre2">[ :(]user=\x3c([^\x3e]{0,256})>, </regex>
   <order>dstuser</order>
 </decoder>
 
-<!-- The client's name may hold ", rip=": the last one before the server's own address counts. -->
 <decoder name="our-dovecot-login">
   <parent>dovecot</parent>
-  <regex type="pcre2">, rip=([0-9a-fA-F.:]+), lip=[0-9a-fA-F.:]+(?:, (?:TLS|secured|mpid|session|rport|lport)|$)</regex>
+  <regex type="pcre2">^.*[,:] rip=([0-9a-fA-F.:]*[0-9a-fA-F]), lip=</regex>
   <order>srcip</order>
 </decoder>

@@ -6,44 +6,77 @@
     2026-11-25T10:00:00.123456Z 12 [Note] [MY-010926] [Server] Access denied for user 'root'@'203.0.113.9' (using password: YES)
     2026-11-25 10:00:00 12 [Warning] Access denied for user 'root'@'203.0.113.9' (using password: YES)
 -->
+<!-- Test lines: recorded from PostgreSQL 17.12 and MariaDB 11.8.9. -->
 
 <decoder name="postgresql">
-  <prematch type="pcre2">^(?:\[\d+-\d+\] )?\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)? [A-Z0-9+:-]{1,6} \[\d+\](?:[^:"]{0,128}?)? ?(?:LOG|ERROR|FATAL|PANIC|WARNING|DETAIL|HINT|STATEMENT|NOTICE|INFO):  </prematch>
+  <prematch type="pcre2">^(?:\[\d+-\d+\] )?\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)? [A-Z0-9+-]{1,6}[ :].{0,256}?(?:LOG|ERROR|FATAL|PANIC|WARNING|DETAIL|HINT|STATEMENT|NOTICE|INFO):  </prematch>
 </decoder>
 
 <decoder name="postgresql">
   <program_name type="pcre2">^postgres(?:ql)?$</program_name>
 </decoder>
 
+<!-- csvlog. The JSON decoder reads jsonlog. -->
+<decoder name="postgresql">
+  <prematch type="pcre2">^\d{4}-[\d :.-]+ [\w+-]+,(?:"((?:[^"]|"")*+)")?,(?:"(?:[^"]|"")*+")?,\d+,(?:"(?:([0-9a-fA-F.:]*[0-9a-fA-F]):\d+|[^"]*)")?,[0-9a-f]+\.[0-9a-f]+,</prematch>
+</decoder>
+
+<decoder name="our-postgresql-csv">
+  <parent>postgresql</parent>
+  <prematch type="pcre2">^\S+ \S+ [\w+-]+,</prematch>
+  <regex type="pcre2">^\d{4}-[\d :.-]+ [\w+-]+,(?:"((?:[^"]|"")*+)")?,(?:"(?:[^"]|"")*+")?,\d+,(?:"(?:([0-9a-fA-F.:]*[0-9a-fA-F]):\d+|[^"]*)")?,[0-9a-f]+\.[0-9a-f]+,(?:[^,]*,){5}([A-Z]+),\w+,"((?:[^"]++|"")*+)"</regex>
+  <order>dstuser, srcip, severity, message</order>
+</decoder>
+
+<!--
+  The prefix may show the address (%h, %r) beside names that the client chose. Only csvlog and jsonlog keep them
+  safely apart, so the rules for failed logins order no active response.
+-->
 <decoder name="our-postgresql-line">
   <parent>postgresql</parent>
-  <regex type="pcre2">^[^"]{0,256}?\b(LOG|ERROR|FATAL|PANIC|WARNING|DETAIL|HINT|STATEMENT|NOTICE|INFO):  </regex>
-  <order>severity</order>
+  <regex type="pcre2">^.{0,300}?\b(LOG|ERROR|FATAL|PANIC|WARNING|DETAIL|HINT|STATEMENT|NOTICE|INFO):  (?:[0-9A-Z]{5}: )?(.*)</regex>
+  <order>severity, message</order>
 </decoder>
 
 <decoder name="our-postgresql-line">
   <parent>postgresql</parent>
-  <regex type="pcre2">FATAL:  (?:[A-Za-z0-9]+ authentication failed for user|role) "([^"]{0,64})"</regex>
+  <regex type="pcre2">^(?:(?!:  ).){0,256}?[ =:@\[](\d{1,3}(?:\.\d{1,3}){3})[ (,\]].{0,200}?:  </regex>
+  <order>srcip</order>
+</decoder>
+
+<decoder name="our-postgresql-line">
+  <parent>postgresql</parent>
+  <regex type="pcre2">(?:FATAL:  (?:\w{5}: )?(?:\w+ authentication failed for user|role) "|LOG:  connection authorized: user=)([^" ]{0,64})</regex>
   <order>dstuser</order>
 </decoder>
 
 <decoder name="our-postgresql-line">
   <parent>postgresql</parent>
-  <regex type="pcre2">FATAL:  (?:no pg_hba\.conf entry|pg_hba\.conf rejects connection) for host "([0-9a-fA-F.:]+)", user "([^"]{0,64})"</regex>
+  <regex type="pcre2">FATAL:  (?:no pg_hba\.conf entry for|pg_hba\.conf rejects connection for) host "([0-9a-fA-F.:]*[0-9a-fA-F])", user "([^"]{0,64})"</regex>
   <order>srcip, dstuser</order>
 </decoder>
 
 <decoder name="mysql">
-  <prematch type="pcre2">^\d{4}-\d\d-\d\d[T ][\d ]\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)? \d+ \[(?:Note|Warning|ERROR|System)\] </prematch>
+  <prematch type="pcre2">^\d{4}-\d\d-\d\d[T ][\d ]\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)? +\d+ \[(?:Note|Warning|ERROR|System)\] </prematch>
 </decoder>
 
-<!-- The header's reader takes MySQL's time for a longer one, and up to five bytes of what follows with it. -->
+<!-- The header parser cuts up to five bytes too many after the timestamp of MySQL. -->
 <decoder name="mysql">
   <prematch type="pcre2">^\d* ?\[?(?:N?ote|W?arning|E?RROR|S?ystem)\] (?:\[MY-\d{6}\] |InnoDB: |Access denied for user '|Aborted connection |/\S*mysqld: )</prematch>
 </decoder>
 
 <decoder name="mysql">
   <program_name type="pcre2">^(?:mysqld|mariadbd|mysqld_safe)$</program_name>
+</decoder>
+
+<!-- Connections in the log of the audit plugin. -->
+<decoder name="mysql">
+  <prematch type="pcre2">^ ?(?:\d{8} [\d:]{8},)?[\w.-]+,(.{0,128}),([\w.:-]+),\d+,\d+,(FAILED_CONNECT|CONNECT|DISCONNECT),[^,]*,[^,]*,(\d+)\s*$</prematch>
+</decoder>
+
+<decoder name="mysql">
+  <program_name type="pcre2">^mysql-server_auditing$</program_name>
+  <prematch type="pcre2">^ ?(?:\d{8} [\d:]{8},)?[\w.-]+,(.{0,128}),([\w.:-]+),\d+,\d+,(FAILED_CONNECT|CONNECT|DISCONNECT),[^,]*,[^,]*,(\d+)\s*$</prematch>
 </decoder>
 
 <decoder name="our-mysql-line">
@@ -54,6 +87,18 @@
 
 <decoder name="our-mysql-line">
   <parent>mysql</parent>
-  <regex type="pcre2">Access denied for user '([^']{0,80})'@'([^']{1,255})'</regex>
+  <regex type="pcre2">Access denied for user '([^']{0,80})'@'(?:([^'%]{1,255})'(?: [^t]|\S|\s*$))?</regex>
   <order>dstuser, srcip</order>
+</decoder>
+
+<decoder name="our-mysql-line">
+  <parent>mysql</parent>
+  <regex type="pcre2">^ ?(?:\d{8} [\d:]{8},)?[\w.-]+,(.{0,128}),([\w.:-]+),\d+,\d+,(FAILED_CONNECT|CONNECT|DISCONNECT),[^,]*,[^,]*,(\d+)\s*$</regex>
+  <order>dstuser, srcip, action, id</order>
+</decoder>
+
+<decoder name="our-mysql-line">
+  <parent>mysql</parent>
+  <regex type="pcre2">Aborted connection \d+ to db: .* host: '([0-9a-fA-F.:]*[0-9a-fA-F])'</regex>
+  <order>srcip</order>
 </decoder>

@@ -1,8 +1,8 @@
 <!--
-  Private networks:
+  VPN servers:
     openvpn[9]: 203.0.113.9:4000 TLS Error: TLS handshake failed       openvpn[9]: ana/203.0.113.9:4000 MULTI: Learn: 10.8.0.6 -> ...
     charon: 12[IKE] IKE_SA office[3] established between 192.0.2.1[gate]...203.0.113.9[ana]
-  WireGuard speaks through the kernel.
+  The kernel writes the messages of WireGuard.
 -->
 
 <decoder name="openvpn">

@@ -1,7 +1,6 @@
 <!--
-  One root for each kind of event. They raise nothing; every other rule hangs below one of them.
-
-  Our rules have the ids 200000 to 209999. Sites write theirs from 100000 to 120000.
+  One root for each category of events. Roots raise no alert, and every other rule is below one of them.
+  The starter rules have the ids 200000 to 209999. Use 100000 to 120000 for your own.
 -->
 
 <group name="syslog,">
@@ -49,6 +48,6 @@
 <group name="ossec,">
   <rule id="7" level="0" noalert="1">
     <category>ossec</category>
-    <description>Root of the rules for what agents and the manager report.</description>
+    <description>Root of the rules for reports of agents and the manager.</description>
   </rule>
 </group>

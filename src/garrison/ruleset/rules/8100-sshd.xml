@@ -1,6 +1,6 @@
 <!--
-  OpenSSH's server. A guess counts once: the failed password. What sshd and PAM say around it (an unknown user, a
-  disconnect) has its own rule and does not add to the count.
+  The OpenSSH server. Only the failed password counts as a guess. The other lines of sshd and PAM about that guess
+  join the throttled series `login`.
 -->
 
 <group name="syslog,sshd,">
@@ -34,6 +34,7 @@
   <rule id="200103" level="5">
     <if_sid>200100</if_sid>
     <match>^Failed password for invalid user |^Failed none for invalid user |^Failed publickey for invalid user |^Failed keyboard-interactive/pam for invalid user |^Failed password for illegal user |^Failed keyboard-interactive for invalid user |^Failed keyboard-interactive/pam for illegal user </match>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>sshd: login of the unknown user $(srcuser) failed from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
@@ -44,7 +45,8 @@
 
   <rule id="200104" level="5">
     <if_sid>200100</if_sid>
-    <match>^Failed password for |^Failed keyboard-interactive|^Failed hostbased for |^Failed gssapi</match>
+    <match>^Failed password for |^Failed keyboard-interactive|^Failed hostbased for |^Failed gssapi|^error: PAM: Authentication failure for |^error: PAM: User not known </match>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>sshd: login of $(dstuser) failed from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
@@ -53,16 +55,17 @@
     <group>authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
   </rule>
 
-  <!-- Every key that an agent offers in vain is logged so: common before a login that works. -->
+  <!-- sshd logs each refused key. This is common before a successful login. -->
   <rule id="200105" level="2">
     <if_sid>200100</if_sid>
     <match>^Failed publickey for |^Failed none for </match>
     <description>sshd: a key of $(dstuser) was not accepted from $(srcip).</description>
   </rule>
 
-  <rule id="200106" level="7">
+  <rule id="200106" level="5">
     <if_sid>200100</if_sid>
     <regex type="pcre2">^message repeated \d+ times: \[ Failed </regex>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>sshd: $(repeated) failed logins at once from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
@@ -71,9 +74,11 @@
     <group>authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
   </rule>
 
+  <!-- This rule alerts for each name, unless failed passwords from the same address were already reported. -->
   <rule id="200107" level="5">
     <if_sid>200100</if_sid>
     <match>^Invalid user |^Illegal user </match>
+    <throttle timeframe="3600" series="login" opens="no">srcip</throttle>
     <description>sshd: the unknown user $(srcuser) was tried from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
@@ -92,7 +97,8 @@
   <rule id="200109" level="8">
     <if_sid>200100</if_sid>
     <match>Too many authentication failures|^error: maximum authentication attempts exceeded</match>
-    <description>sshd: a connection was cut after too many failed logins.</description>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>sshd: a connection was closed after too many failed logins.</description>
     <mitre>
       <id>T1110</id>
       <id>T1021.004</id>
@@ -104,6 +110,7 @@
     <if_sid>200103, 200104</if_sid>
     <if_matched_group>sshd,authentication_failed</if_matched_group>
     <same_srcip />
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>sshd: brute force: 8 failed logins from $(srcip) within two minutes.</description>
     <mitre>
       <id>T1110</id>
@@ -115,6 +122,7 @@
   <rule id="200111" level="10" frequency="8" timeframe="120">
     <if_matched_sid>200107</if_matched_sid>
     <same_srcip />
+    <throttle timeframe="3600" series="login" opens="no">srcip</throttle>
     <description>sshd: $(srcip) tried 8 unknown users within two minutes.</description>
     <mitre>
       <id>T1110</id>
@@ -135,10 +143,10 @@
     <group>authentication_success,attack,pci_dss_10.2.5,pci_dss_11.4,nist_800_53_SI.4,nist_800_53_AC.7,</group>
   </rule>
 
-  <rule id="200113" level="5">
+  <rule id="200113" level="2">
     <if_sid>200100</if_sid>
     <match>POSSIBLE BREAK-IN ATTEMPT|but this does not map back to the address</match>
-    <description>sshd: the name $(srchost) of $(srcip) does not lead back to it.</description>
+    <description>sshd: the host name $(srchost) of $(srcip) does not resolve to that address.</description>
     <mitre>
       <id>T1021.004</id>
     </mitre>
@@ -148,7 +156,8 @@
   <rule id="200114" level="10" frequency="10" timeframe="60">
     <if_matched_sid>200113</if_matched_sid>
     <same_srcip />
-    <description>sshd: 10 connections within a minute from $(srcip), whose name does not lead back to it.</description>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>sshd: 10 connections within a minute from $(srcip), whose reverse lookup fails.</description>
     <mitre>
       <id>T1110</id>
       <id>T1021.004</id>
@@ -158,8 +167,9 @@
 
   <rule id="200115" level="5">
     <if_sid>200100</if_sid>
-    <match>^Did not receive identification string from |^Bad protocol version identification |kex_exchange_identification: |^banner exchange: </match>
-    <description>sshd: somebody connected without speaking the protocol.</description>
+    <match>^Did not receive identification string from |^Bad protocol version identification |kex_exchange_identification: |^banner exchange: |^ssh_dispatch_run_fatal: Connection from </match>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>sshd: a client did not follow the SSH protocol.</description>
     <mitre>
       <id>T1046</id>
     </mitre>
@@ -169,6 +179,7 @@
   <rule id="200116" level="8" frequency="6" timeframe="360">
     <if_matched_sid>200115</if_matched_sid>
     <same_srcip />
+    <throttle timeframe="3600">srcip</throttle>
     <description>sshd: $(srcip) scans the server.</description>
     <mitre>
       <id>T1046</id>
@@ -179,12 +190,13 @@
   <rule id="200117" level="0">
     <if_sid>200100</if_sid>
     <match>^Received disconnect from |^error: Received disconnect from |^Connection closed by |^Connection reset by |^Disconnected from |^Postponed |^Connection from |^Starting session: |^Timeout, client not responding</match>
-    <description>sshd: a connection came or went.</description>
+    <description>sshd: a connection opened or closed.</description>
   </rule>
 
   <rule id="200118" level="5">
     <if_sid>200100</if_sid>
     <match>not allowed because |ROOT LOGIN REFUSED|^refused connect from </match>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>sshd: the configuration forbids a login that was tried from $(srcip).</description>
     <mitre>
       <id>T1021.004</id>
@@ -195,13 +207,15 @@
   <rule id="200119" level="4">
     <if_sid>200100</if_sid>
     <match>Unable to negotiate with |no matching cipher found|no matching host key type found|no matching key exchange method found</match>
+    <throttle timeframe="3600">srcip</throttle>
     <description>sshd: no common algorithm with $(srcip).</description>
   </rule>
 
   <rule id="200120" level="3">
     <if_sid>200100</if_sid>
     <match>^Server listening on |^Received signal 15; terminating</match>
-    <description>sshd: the server started or ended.</description>
+    <throttle timeframe="3600" />
+    <description>sshd: the server started or stopped.</description>
     <group>service_availability,</group>
   </rule>
 
@@ -222,7 +236,8 @@
     <if_matched_group>sshd,authentication_failed</if_matched_group>
     <same_srcip />
     <different_user />
-    <description>sshd: $(srcip) tries one user after the other, slowly.</description>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>sshd: $(srcip) tries many users (password spraying).</description>
     <mitre>
       <id>T1110.003</id>
       <id>T1021.004</id>
@@ -235,6 +250,7 @@
     <if_matched_group>sshd,authentication_failed</if_matched_group>
     <same_user />
     <different_srcip />
+    <throttle timeframe="3600">dstuser</throttle>
     <description>sshd: many addresses try the password of $(dstuser).</description>
     <mitre>
       <id>T1110</id>
@@ -253,5 +269,68 @@
       <id>T1110</id>
     </mitre>
     <group>authentication_success,pci_dss_10.2.5,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="200126" level="6">
+    <if_sid>200100</if_sid>
+    <match>^drop connection #</match>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>sshd: a connection from $(srcip) was dropped: $(reason).</description>
+    <mitre><id>T1110</id></mitre>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="200127" level="4">
+    <if_sid>200100</if_sid>
+    <match>^Timeout before authentication|^fatal: Timeout before authentication</match>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>sshd: $(srcip) did not log in within the time limit.</description>
+    <mitre><id>T1046</id></mitre>
+    <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="200128" level="8" frequency="10" timeframe="1800">
+    <if_matched_sid>200127</if_matched_sid>
+    <same_srcip />
+    <throttle timeframe="3600">srcip</throttle>
+    <description>sshd: logins of $(srcip) time out repeatedly, which may be an exploit or a denial of service.</description>
+    <mitre><id>T1190</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <!-- A server that accepts only keys writes no other line about a refused login. -->
+  <rule id="200129" level="4">
+    <if_sid>200117</if_sid>
+    <regex type="pcre2">^(?:Connection (?:closed|reset) by|Disconnected from) authenticating user </regex>
+    <alias name="dstuser">srcuser</alias>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>sshd: $(srcip) tried to log in as $(dstuser) and disconnected.</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="200130" level="10" frequency="8" timeframe="120">
+    <if_matched_sid>200129</if_matched_sid>
+    <same_srcip />
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>sshd: brute force: 8 refused logins from $(srcip) within two minutes.</description>
+    <mitre><id>T1110</id></mitre>
+    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="200131" level="5">
+    <if_sid>200100</if_sid>
+    <regex type="pcre2">^(?:srclimit_penalise|ipv[46]): .{0,80} activ(?:e|ating) </regex>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>sshd: $(srcip) is blocked for some time as a penalty.</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="200132" level="7">
+    <if_sid>200100</if_sid>
+    <match>beginning MaxStartups throttling</match>
+    <throttle timeframe="3600" />
+    <description>sshd: too many unauthenticated connections; the server drops new ones.</description>
+    <mitre><id>T1499</id></mitre>
+    <group>service_availability,</group>
   </rule>
 </group>

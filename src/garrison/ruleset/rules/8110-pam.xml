@@ -1,4 +1,7 @@
-<!-- PAM. Where a service reports the same failure itself (sshd does), both lines have their rule; counts are kept apart. -->
+<!--
+  PAM. A service such as sshd may report the same failure. Both lines join the series `login`, so only the first one
+  raises an alert.
+-->
 
 <group name="syslog,pam,">
   <rule id="200200" level="1" accuracy="0" noalert="1">
@@ -9,16 +12,19 @@
   <rule id="200201" level="5">
     <if_sid>200200</if_sid>
     <match>authentication failure; </match>
-    <description>PAM: an authentication failed.</description>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <regex type="pcre2" negate="yes">^PAM \d</regex>
+    <description>PAM: an authentication for $(program_name) failed (user "$(dstuser)", address "$(srcip)").</description>
     <mitre>
       <id>T1110.001</id>
     </mitre>
     <group>authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
   </rule>
 
-  <rule id="200202" level="7">
+  <rule id="200202" level="5">
     <if_sid>200200</if_sid>
     <regex type="pcre2">^PAM \d+ more authentication failures?; </regex>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>PAM: more than one authentication failed on one connection.</description>
     <mitre>
       <id>T1110.001</id>
@@ -26,7 +32,8 @@
     <group>authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
   </rule>
 
-  <rule id="200203" level="5">
+  <!-- This line has no name and no address. The next line of the same attempt has both. -->
+  <rule id="200203" level="2">
     <if_sid>200200</if_sid>
     <match>user unknown|could not identify user|bad username</match>
     <description>PAM: an unknown user was tried.</description>
@@ -39,6 +46,7 @@
   <rule id="200204" level="3">
     <if_sid>200200</if_sid>
     <match>session opened for user </match>
+    <throttle timeframe="3600">program_name, dstuser, uid</throttle>
     <description>PAM: a session of $(dstuser) was opened.</description>
     <mitre>
       <id>T1078</id>
@@ -52,7 +60,7 @@
     <description>PAM: a session that the system opened for its own work.</description>
   </rule>
 
-  <rule id="200206" level="3">
+  <rule id="200206" level="2">
     <if_sid>200200</if_sid>
     <match>session closed for user </match>
     <description>PAM: a session of $(dstuser) was closed.</description>
@@ -65,10 +73,10 @@
     <description>PAM: a session that the system opened for its own work ended.</description>
   </rule>
 
-  <rule id="200208" level="8">
+  <rule id="200208" level="2">
     <if_sid>200200</if_sid>
     <match>ignoring max retries</match>
-    <description>PAM: a service lets more attempts through than are allowed.</description>
+    <description>PAM: a service allows more attempts than PAM does.</description>
     <mitre>
       <id>T1110</id>
     </mitre>
@@ -78,6 +86,7 @@
   <rule id="200209" level="10" frequency="8" timeframe="120">
     <if_matched_sid>200201</if_matched_sid>
     <same_srcip />
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>PAM: brute force: 8 failed authentications from $(srcip) within two minutes.</description>
     <mitre>
       <id>T1110</id>
@@ -100,5 +109,20 @@
     <regex type="pcre2">account (?:\S+ )?has (?:expired|password expired)</regex>
     <description>PAM: a login with an account that has expired.</description>
     <group>access_denied,pci_dss_10.2.4,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="200212" level="8">
+    <if_sid>200200</if_sid>
+    <match>account temporarily locked</match>
+    <description>PAM: the account $(dstuser) was locked after failed logins.</description>
+    <mitre><id>T1110</id></mitre>
+    <group>account_locked,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="200213" level="4">
+    <if_sid>200204</if_sid>
+    <match>(systemd-run0:session)</match>
+    <description>run0: the user with id $(uid) ran a command as $(dstuser).</description>
+    <mitre><id>T1548</id></mitre>
   </rule>
 </group>

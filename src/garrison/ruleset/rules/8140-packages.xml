@@ -1,4 +1,4 @@
-<!-- What was installed, changed and removed. -->
+<!-- Installed, upgraded and removed packages. -->
 
 <group name="syslog,packages,dpkg,">
   <rule id="200500" level="1" accuracy="0" noalert="1">

@@ -1,4 +1,4 @@
-<!-- The kernel, and the packet filter in it. -->
+<!-- The Linux kernel, AppArmor, and packet filters. -->
 
 <group name="syslog,kernel,">
   <rule id="200600" level="1" accuracy="0" noalert="1">
@@ -9,6 +9,7 @@
   <rule id="200601" level="5">
     <if_sid>200600</if_sid>
     <regex type="pcre2">\[\d+\]: segfault at |traps: \S+\[\d+\] (?:trap|general protection)</regex>
+    <throttle timeframe="3600">process</throttle>
     <description>kernel: $(process) crashed.</description>
     <group>service_availability,pci_dss_10.6.1,nist_800_53_SI.4,</group>
   </rule>
@@ -16,7 +17,8 @@
   <rule id="200602" level="10" frequency="6" timeframe="300">
     <if_matched_sid>200601</if_matched_sid>
     <same_field>process</same_field>
-    <description>kernel: $(process) crashes again and again; somebody may be trying an exploit.</description>
+    <throttle timeframe="3600">process</throttle>
+    <description>kernel: $(process) crashes repeatedly; somebody may be trying an exploit.</description>
     <mitre>
       <id>T1190</id>
     </mitre>
@@ -36,7 +38,7 @@
   <rule id="200604" level="8">
     <if_sid>200600</if_sid>
     <match>entered promiscuous mode</match>
-    <description>kernel: the interface $(interface) listens to all traffic.</description>
+    <description>kernel: the interface $(interface) entered promiscuous mode.</description>
     <mitre>
       <id>T1040</id>
     </mitre>
@@ -46,7 +48,7 @@
   <rule id="200605" level="3">
     <if_sid>200600</if_sid>
     <match>left promiscuous mode</match>
-    <description>kernel: the interface $(interface) no longer listens to all traffic.</description>
+    <description>kernel: the interface $(interface) left promiscuous mode.</description>
     <group>promisc,</group>
   </rule>
 
@@ -74,6 +76,7 @@
   <rule id="200608" level="5">
     <if_sid>200600</if_sid>
     <match>apparmor="DENIED" </match>
+    <throttle timeframe="3600">profile, action, file</throttle>
     <description>kernel: AppArmor denied $(action) to $(profile).</description>
     <group>access_denied,nist_800_53_AC.6,</group>
   </rule>
@@ -91,6 +94,7 @@
   <rule id="200610" level="7">
     <if_sid>200600</if_sid>
     <match>I/O error, dev |Buffer I/O error on |EXT4-fs error |XFS (|Remounting filesystem read-only|Medium Error</match>
+    <throttle timeframe="3600">device</throttle>
     <description>kernel: a disk or file system fails.</description>
     <group>service_availability,</group>
   </rule>
@@ -104,6 +108,7 @@
   <rule id="200612" level="7">
     <if_sid>200600</if_sid>
     <match>possible SYN flooding on port</match>
+    <throttle timeframe="3600" />
     <description>kernel: a flood of connections to port $(dstport).</description>
     <mitre>
       <id>T1499.001</id>
@@ -114,6 +119,7 @@
   <rule id="200613" level="7">
     <if_sid>200600</if_sid>
     <match>table full, dropping packet</match>
+    <throttle timeframe="3600" />
     <description>kernel: connection tracking is full, packets are dropped.</description>
     <mitre>
       <id>T1499.001</id>
@@ -128,7 +134,7 @@
     <group>boot,</group>
   </rule>
 
-  <rule id="200615" level="3">
+  <rule id="200615" level="2">
     <if_sid>200600</if_sid>
     <regex type="pcre2">(?i)\blink (?:is )?(?:not ready|down)\b</regex>
     <description>kernel: the link of $(interface) is down.</description>
@@ -145,21 +151,22 @@
   <rule id="200617" level="7" frequency="5" timeframe="300">
     <if_matched_sid>200615</if_matched_sid>
     <same_field>interface</same_field>
-    <description>kernel: the link of $(interface) comes and goes.</description>
+    <throttle timeframe="3600">interface</throttle>
+    <description>kernel: the link of $(interface) is flapping.</description>
     <group>network_link,service_availability,</group>
   </rule>
 
   <rule id="200618" level="10">
     <if_sid>200600</if_sid>
     <regex type="pcre2">(?i)Remounting filesystem read-only|forced readonly|metadata I/O error[^\r\n]{0,200}Shutting down filesystem</regex>
-    <description>kernel: a file system can only be read any more.</description>
+    <description>kernel: a file system became read-only.</description>
     <group>service_availability,</group>
   </rule>
 
   <rule id="200619" level="10">
     <if_sid>200600</if_sid>
     <regex type="pcre2">Kernel panic - not syncing|\bOops: \d{4}|\bBUG: unable to handle|general protection fault: \d{4}</regex>
-    <description>kernel: it stopped or lost its way.</description>
+    <description>kernel: panic or internal error.</description>
     <mitre>
       <id>T1499.004</id>
     </mitre>
@@ -200,8 +207,24 @@
   <rule id="200624" level="3">
     <if_sid>200600</if_sid>
     <match>cpu clock throttled</match>
+    <throttle timeframe="3600" />
     <description>kernel: a processor is too hot and slows down.</description>
     <group>hardware,</group>
+  </rule>
+
+  <rule id="200625" level="0">
+    <if_sid>200604, 200605</if_sid>
+    <field name="interface" type="pcre2">^(?:veth|vnet\d|tap\d)</field>
+    <description>kernel: a virtual interface joined or left a bridge.</description>
+  </rule>
+
+  <rule id="200626" level="6">
+    <if_sid>200600</if_sid>
+    <match>apparmor="STATUS" operation="profile_remove"</match>
+    <throttle timeframe="3600" />
+    <description>kernel: an AppArmor profile was removed.</description>
+    <mitre><id>T1562.001</id></mitre>
+    <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
   </rule>
 </group>
 
@@ -213,14 +236,15 @@
 
   <rule id="200651" level="2">
     <if_sid>200650</if_sid>
-    <action type="pcre2">(?i)^(?:block|drop|reject|deny)</action>
-    <description>Packet filter: $(srcip) was kept from port $(dstport) ($(protocol)).</description>
+    <action type="pcre2">(?i)^(?:block|drop|reject|den|[DR]$)</action>
+    <description>Packet filter: a packet from $(srcip) to $(dstip) was blocked ($(protocol) $(dstport)).</description>
     <group>firewall_drop,</group>
   </rule>
 
   <rule id="200652" level="10" frequency="18" timeframe="45">
     <if_matched_sid>200651</if_matched_sid>
     <same_srcip />
+    <throttle timeframe="3600" series="scan">srcip</throttle>
     <description>Packet filter: many packets of $(srcip) were dropped.</description>
     <mitre>
       <id>T1046</id>
@@ -232,6 +256,8 @@
     <if_matched_sid>200651</if_matched_sid>
     <same_srcip />
     <different_dstport />
+    <throttle timeframe="3600" series="scan">srcip</throttle>
+    <dstport type="pcre2">.</dstport>
     <description>Packet filter: $(srcip) scans ports.</description>
     <mitre>
       <id>T1046</id>
@@ -241,7 +267,24 @@
 
   <rule id="200654" level="0">
     <if_sid>200650</if_sid>
-    <action type="pcre2">(?i)^(?:allow|accept|pass)</action>
+    <action type="pcre2">(?i)^(?:allow|accept|pass|audit|A$)</action>
     <description>Packet filter: a packet was let through.</description>
+  </rule>
+
+  <rule id="200655" level="2">
+    <if_sid>200650</if_sid>
+    <match> OUT= </match>
+    <description>Packet filter: a packet from $(srcip) was logged without an action.</description>
+  </rule>
+
+  <rule id="200656" level="10" frequency="8" timeframe="45">
+    <match> SYN </match>
+    <if_matched_sid>200655</if_matched_sid>
+    <same_srcip />
+    <different_dstport />
+    <throttle timeframe="3600" series="scan">srcip</throttle>
+    <description>Packet filter: $(srcip) scans ports.</description>
+    <mitre><id>T1046</id></mitre>
+    <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 </group>

@@ -1,4 +1,4 @@
-<!-- systemd, logins at the machine, cron, and old services. -->
+<!-- systemd, local logins, cron, firewalld, and old remote services. -->
 
 <group name="syslog,systemd,">
   <rule id="200700" level="1" accuracy="0" noalert="1">
@@ -9,6 +9,7 @@
   <rule id="200701" level="5">
     <if_sid>200700</if_sid>
     <match>: Failed with result |Failed to start </match>
+    <throttle timeframe="3600" series="unit">unit</throttle>
     <description>systemd: $(unit) failed.</description>
     <group>service_availability,pci_dss_10.6.1,</group>
   </rule>
@@ -16,7 +17,8 @@
   <rule id="200702" level="8" frequency="5" timeframe="300">
     <if_matched_sid>200701</if_matched_sid>
     <same_field>unit</same_field>
-    <description>systemd: $(unit) fails again and again.</description>
+    <throttle timeframe="3600" series="unit">unit</throttle>
+    <description>systemd: $(unit) fails repeatedly.</description>
     <group>service_availability,pci_dss_10.6.1,</group>
   </rule>
 
@@ -39,6 +41,7 @@
   <rule id="200705" level="4">
     <if_sid>200700</if_sid>
     <regex type="pcre2">: [Mm]ain process exited, code=(?:exited, status=[1-9]|killed|dumped)</regex>
+    <throttle timeframe="3600" series="unit">unit</throttle>
     <description>systemd: the main process of $(unit) ended with a fault.</description>
     <group>service_availability,</group>
   </rule>
@@ -46,6 +49,7 @@
   <rule id="200706" level="7">
     <if_sid>200700</if_sid>
     <match>Start request repeated too quickly|start request repeated too quickly</match>
+    <throttle timeframe="3600" series="unit">unit</throttle>
     <description>systemd: $(unit) ended by itself too often and is not started again.</description>
     <group>service_availability,pci_dss_10.6.1,</group>
   </rule>
@@ -53,6 +57,7 @@
   <rule id="200707" level="5">
     <if_sid>200700</if_sid>
     <match> entered failed state|Dependency failed for </match>
+    <throttle timeframe="3600" series="unit">unit</throttle>
     <description>systemd: $(unit) failed.</description>
     <group>service_availability,pci_dss_10.6.1,</group>
   </rule>
@@ -66,7 +71,7 @@
   <rule id="200709" level="4">
     <if_sid>200700</if_sid>
     <match>A process of this unit has been killed by the OOM killer</match>
-    <description>systemd: the kernel killed a process of $(unit) for want of memory.</description>
+    <description>systemd: the kernel killed a process of $(unit) because memory ran out.</description>
     <group>service_availability,</group>
   </rule>
 </group>
@@ -86,7 +91,7 @@
   <rule id="200722" level="4">
     <if_sid>200720</if_sid>
     <match>System is powering down|System is rebooting|Power key pressed</match>
-    <description>systemd-logind: the machine is switched off or boots again.</description>
+    <description>systemd-logind: the machine shuts down or reboots.</description>
     <mitre>
       <id>T1529</id>
     </mitre>
@@ -109,14 +114,14 @@
   <rule id="200711" level="5">
     <if_sid>200710</if_sid>
     <match>dumped core|terminated abnormally</match>
-    <description>$(process) crashed and left its memory behind.</description>
+    <description>$(process) crashed with a core dump.</description>
     <group>service_availability,</group>
   </rule>
 
   <rule id="200712" level="8" frequency="5" timeframe="300">
     <if_matched_sid>200711</if_matched_sid>
     <same_field>process</same_field>
-    <description>$(process) crashes again and again; somebody may be trying an exploit.</description>
+    <description>$(process) crashes repeatedly; somebody may be trying an exploit.</description>
     <mitre>
       <id>T1203</id>
     </mitre>
@@ -133,7 +138,7 @@
   <rule id="200716" level="5">
     <if_sid>200715</if_sid>
     <match>^Suppressed </match>
-    <description>journald: $(count) messages of $(unit) were thrown away.</description>
+    <description>journald: $(count) messages of $(unit) were dropped.</description>
     <group>service_availability,pci_dss_10.5,</group>
   </rule>
 
@@ -161,7 +166,7 @@
   <rule id="200731" level="5">
     <if_sid>200730</if_sid>
     <action type="pcre2">^REPLACE$</action>
-    <description>cron: $(dstuser) changed the table of periodic jobs.</description>
+    <description>cron: $(dstuser) changed a crontab.</description>
     <mitre>
       <id>T1053.003</id>
     </mitre>
@@ -171,7 +176,7 @@
   <rule id="200732" level="8">
     <if_sid>200731</if_sid>
     <user>^root$</user>
-    <description>cron: root's table of periodic jobs was changed.</description>
+    <description>cron: the crontab of root was changed.</description>
     <mitre>
       <id>T1053.003</id>
     </mitre>
@@ -197,16 +202,17 @@
     <description>ftpd: all messages.</description>
   </rule>
 
-  <rule id="200801" level="3">
+  <rule id="200801" level="2">
     <if_sid>200800</if_sid>
     <match>^connection from </match>
     <description>ftpd: $(srcip) connected.</description>
     <group>connection_attempt,</group>
   </rule>
 
-  <rule id="200802" level="8" frequency="10" timeframe="60">
+  <rule id="200802" level="6" frequency="10" timeframe="60">
     <if_matched_sid>200801</if_matched_sid>
     <same_srcip />
+    <throttle timeframe="3600">srcip</throttle>
     <description>ftpd: $(srcip) opened 10 connections within a minute.</description>
     <mitre>
       <id>T1110</id>
@@ -217,6 +223,7 @@
   <rule id="200803" level="5">
     <if_sid>200800</if_sid>
     <match>ANONYMOUS FTP LOGIN FROM </match>
+    <throttle timeframe="3600">srcip</throttle>
     <description>ftpd: somebody logged in from $(srcip) without an account.</description>
     <mitre>
       <id>T1078.001</id>
@@ -227,6 +234,7 @@
   <rule id="200804" level="5">
     <if_sid>200800</if_sid>
     <match>FTP LOGIN REFUSED</match>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>ftpd: a login was refused from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
@@ -237,7 +245,7 @@
   <rule id="200805" level="2">
     <if_sid>200800</if_sid>
     <match>Transport endpoint is not connected</match>
-    <description>ftpd: the other side was gone at once, as scanners are.</description>
+    <description>ftpd: the client disconnected at once, as scanners do.</description>
     <group>recon,</group>
   </rule>
 </group>
@@ -251,6 +259,7 @@
   <rule id="200811" level="5">
     <if_sid>200810</if_sid>
     <match>authentication failed</match>
+    <throttle timeframe="3600" series="klogind" />
     <description>klogind: a remote login failed.</description>
     <mitre>
       <id>T1110.001</id>
@@ -260,6 +269,7 @@
 
   <rule id="200812" level="10" frequency="8" timeframe="120">
     <if_matched_sid>200811</if_matched_sid>
+    <throttle timeframe="3600" series="klogind" />
     <description>klogind: many remote logins failed.</description>
     <mitre>
       <id>T1110</id>
@@ -282,5 +292,20 @@
       <id>T1110.001</id>
     </mitre>
     <group>authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AC.7,</group>
+  </rule>
+</group>
+
+<group name="syslog,firewalld,">
+  <rule id="200740" level="1" accuracy="0" noalert="1">
+    <decoded_as>firewalld</decoded_as>
+    <description>firewalld: all events.</description>
+  </rule>
+
+  <rule id="200741" level="5">
+    <if_sid>200740</if_sid>
+    <match>^ERROR: </match>
+    <throttle timeframe="3600" />
+    <description>firewalld: a rule or a configuration could not be applied.</description>
+    <group>service_availability,</group>
   </rule>
 </group>

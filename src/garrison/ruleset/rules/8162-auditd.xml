@@ -1,4 +1,4 @@
-<!-- The audit log of the kernel. Logins are told by sshd and PAM already; here stand what only this log tells. -->
+<!-- The Linux audit log. Successful logins have no rule here, because sshd and PAM report them. -->
 
 <group name="syslog,auditd,">
   <rule id="202100" level="1" accuracy="0" noalert="1">
@@ -10,11 +10,12 @@
     <if_sid>202100</if_sid>
     <field name="audit.type" type="pcre2">^USER_(?:LOGIN|AUTH)$</field>
     <field name="audit.res" type="pcre2">^(?:failed|0)$</field>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>auditd: a login of $(dstuser) failed by $(audit.exe).</description>
     <mitre>
       <id>T1110.001</id>
     </mitre>
-    <group>authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="202102" level="8">
@@ -53,7 +54,7 @@
     <if_sid>202100</if_sid>
     <field name="audit.type" type="pcre2">^ANOM_PROMISCUOUS$</field>
     <regex type="pcre2"> prom=256\b</regex>
-    <description>auditd: an interface began to listen to all traffic.</description>
+    <description>auditd: an interface entered promiscuous mode.</description>
     <mitre>
       <id>T1040</id>
     </mitre>
@@ -67,11 +68,12 @@
     <group>service_availability,</group>
   </rule>
 
-  <rule id="202107" level="3">
+  <rule id="202107" level="5">
     <if_sid>202100</if_sid>
     <field name="audit.type" type="pcre2">^(?:USER_)?AVC$</field>
     <match>denied</match>
-    <description>auditd: a policy of the system denied an access.</description>
+    <throttle timeframe="3600">profile, action, file</throttle>
+    <description>auditd: AppArmor or SELinux denied an access of $(audit.command).</description>
     <group>access_denied,nist_800_53_AC.6,</group>
   </rule>
 
@@ -124,11 +126,42 @@
     <if_sid>202100</if_sid>
     <field name="audit.type" type="pcre2">^SYSCALL$</field>
     <field name="audit.exe" type="pcre2">^/(?:tmp|var/tmp|dev/shm)/</field>
-    <regex type="pcre2"> syscall=(?:59|322|execve(?:at)?)\b</regex>
+    <regex type="pcre2"> syscall=(?:59|322|execve(?:at)?)\b|arch=c00000b7 syscall=(?:221|281) </regex>
     <description>auditd: a program was started out of a folder for temporary files: $(audit.exe).</description>
     <mitre>
       <id>T1059.004</id>
     </mitre>
     <group>suspicious_process,</group>
+  </rule>
+
+  <rule id="202114" level="0">
+    <if_sid>202100</if_sid>
+    <field name="audit.type" type="osmatch">^EXECVE$|^CWD$|^PATH$|^PROCTITLE$|^SOCKADDR$|^EOE$</field>
+    <description>auditd: a further record of the event $(audit.id).</description>
+  </rule>
+
+  <rule id="202115" level="8">
+    <if_sid>202100</if_sid>
+    <field name="audit.type" type="osmatch">^MAC_STATUS$</field>
+    <match> enforcing=0</match>
+    <description>auditd: SELinux no longer enforces its policy.</description>
+    <mitre><id>T1562.001</id></mitre>
+    <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
+  </rule>
+
+  <rule id="202116" level="5">
+    <if_sid>202100</if_sid>
+    <field name="audit.type" type="osmatch">^USER_CMD$</field>
+    <field name="audit.res" type="osmatch">^failed$</field>
+    <description>auditd: sudo refused a command of the user with id $(audit.auid).</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="202117" level="8">
+    <if_sid>202100</if_sid>
+    <field name="audit.type" type="osmatch">^ANOM_LOGIN_FAILURES$|^RESP_ACCT_LOCK$</field>
+    <description>auditd: an account was locked after failed logins.</description>
+    <mitre><id>T1110</id></mitre>
+    <group>account_locked,pci_dss_10.2.4,nist_800_53_AC.7,</group>
   </rule>
 </group>

@@ -1,18 +1,24 @@
 <!--
-  Web servers. Attacks stand before plain errors: among rules below one parent, the higher level is asked first. An attack
-  that the server answers with success is worth more than one that it refuses.
+  Web servers and HAProxy. Attacks are tested before plain errors, because their level is higher. A status of 200
+  does not prove that an attack worked, so no rule here has level 12.
 -->
 
 <group name="web,accesslog,">
   <rule id="201000" level="1" accuracy="0" noalert="1">
     <category>web-log</category>
     <decoded_as>web-accesslog</decoded_as>
+    <alias name="srcip">remote_addr, remote_ip, remoteIP, remote_host, client_ip, clientip, client, ClientHost, request.remote_ip</alias>
+    <alias name="url">request_uri, uri, path, request, RequestPath, request.uri</alias>
+    <alias name="id">status, status_code, response_code, DownstreamStatus</alias>
+    <alias name="protocol">request_method, method, RequestMethod, request.method</alias>
+    <alias name="user_agent">http_user_agent, userAgent, agent</alias>
     <description>Web access: all requests.</description>
   </rule>
 
   <rule id="201001" level="7">
     <if_sid>201000</if_sid>
     <url type="pcre2">(?i)(?:\.|%2e|%252e){2}(?:/|\\|%2f|%5c|%252f|%255c)+(?:\.|%2e|%252e){2}|/etc/(?:passwd|shadow|hosts)\b|(?:win|boot|system)\.ini\b|/proc/self/</url>
+    <throttle timeframe="3600" series="web-attack">srcip</throttle>
     <description>Web attack: $(srcip) tries to read files outside the site.</description>
     <mitre>
       <id>T1190</id>
@@ -24,6 +30,7 @@
   <rule id="201002" level="7">
     <if_sid>201000</if_sid>
     <url type="pcre2">(?i)union(?:[\s+]|%20|%09|%0a|/\*.*?\*/|%2f%2a)+(?:all(?:[\s+]|%20)+)?select|(?:'|%27|%22)(?:[\s+]|%20)*(?:or|and)(?:[\s+]|%20)+\S{0,32}?(?:=|%3d|like)|information_schema|xp_cmdshell|(?:sleep|benchmark|pg_sleep|extractvalue|updatexml)(?:\(|%28)|waitfor(?:[\s+]|%20)+delay</url>
+    <throttle timeframe="3600" series="web-attack">srcip</throttle>
     <description>Web attack: $(srcip) tries to inject SQL.</description>
     <mitre>
       <id>T1190</id>
@@ -34,6 +41,7 @@
   <rule id="201003" level="7">
     <if_sid>201000</if_sid>
     <url type="pcre2">(?i)(?:\x3c|%3c|%253c)(?:[\s+]|%20)*/?(?:script|svg|img|iframe|body|object)|javascript(?::|%3a)|on(?:error|load|mouseover)(?:=|%3d)|document(?:\.|%2e)cookie</url>
+    <throttle timeframe="3600" series="web-attack">srcip</throttle>
     <description>Web attack: $(srcip) tries to inject a script.</description>
     <mitre>
       <id>T1059.007</id>
@@ -45,6 +53,7 @@
   <rule id="201004" level="10">
     <if_sid>201000</if_sid>
     <regex type="pcre2">\(\)(?:\s|%20)*\{(?:\s|%20)*(?::|_|[A-Za-z])?[^}]{0,64};|(?i:\$|%24)(?:\{|%7b)[^}]{0,64}?(?:j|\$\{lower:j\}|\$\{upper:j\})(?:n|\$\{lower:n\}|\$\{upper:n\})[^}]{0,32}d[^}]{0,32}i[^:]{0,16}:</regex>
+    <throttle timeframe="3600">srcip</throttle>
     <description>Web attack: $(srcip) tries to run code through a header or a logged text.</description>
     <mitre>
       <id>T1190</id>
@@ -55,6 +64,7 @@
   <rule id="201005" level="8">
     <if_sid>201000</if_sid>
     <url type="pcre2">(?i)(?:[;|`]|%3b|%7c|%60|\$\(|%24%28|%0a)(?:[\s+]|%20)*(?:/(?:usr/)?bin/)?(?:wget|curl|nc|ncat|bash|sh|cat|id|uname|whoami|powershell|cmd\.exe|ping)(?:[\s+;|&)]|%20|%3b|$)|php(?:://|%3a%2f%2f)(?:input|filter)|auto_prepend_file|allow_url_include|data:[^,]{0,32};base64</url>
+    <throttle timeframe="3600" series="web-attack">srcip</throttle>
     <description>Web attack: $(srcip) tries to run a command.</description>
     <mitre>
       <id>T1190</id>
@@ -66,7 +76,8 @@
   <rule id="201006" level="6">
     <if_sid>201000</if_sid>
     <url type="pcre2">(?i)/\.(?:env|git/|svn/|aws/|ssh/|htaccess|htpasswd)|/wp-config\.php|/phpunit/|/cgi-bin/(?:\.|luci|test|printenv)|/boaform/|/hnap1|/manager/html|/solr/admin|/actuator/|/(?:phpmyadmin|pma|myadmin)\b|/shell\.php|/(?:c99|r57)\.php|/owa/auth/</url>
-    <description>Web attack: $(srcip) looks for a known weak spot.</description>
+    <throttle timeframe="3600" series="web-attack">srcip</throttle>
+    <description>Web attack: $(srcip) looks for a known vulnerability.</description>
     <mitre>
       <id>T1595.002</id>
     </mitre>
@@ -76,6 +87,7 @@
   <rule id="201007" level="6">
     <if_sid>201000</if_sid>
     <field name="user_agent" type="pcre2">(?i)sqlmap|nikto|nmap scripting|masscan|zgrab|gobuster|dirbuster|feroxbuster|wpscan|nuclei|acunetix|nessus|openvas|havij|arachni|hydra</field>
+    <throttle timeframe="3600" series="web-attack">srcip</throttle>
     <description>Web attack: $(srcip) uses an attacker's tool ($(user_agent)).</description>
     <mitre>
       <id>T1595.002</id>
@@ -83,30 +95,35 @@
     <group>recon,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
-  <rule id="201008" level="10">
+  <!-- Start pages and static files answer any query with 200, so their status says nothing about the attack. -->
+  <rule id="201008" level="9">
     <if_sid>201001, 201002, 201003, 201005</if_sid>
     <id>^2</id>
-    <description>Web attack: the server answered an attack of $(srcip) with success.</description>
+    <throttle timeframe="3600">srcip</throttle>
+    <url type="pcre2" negate="yes">(?i)^(?:/|[^?]*\.(?:html?|css|js|txt|png|jpe?g|gif|svg|ico))\?</url>
+    <description>Web attack: the server answered an attack of $(srcip) with status $(id). Check whether it worked.</description>
     <mitre>
       <id>T1190</id>
     </mitre>
     <group>web_attack_success,attack,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
-  <rule id="201009" level="12">
+  <rule id="201009" level="10">
     <if_sid>201004</if_sid>
     <id>^2</id>
-    <description>Web attack: the server answered an attempt of $(srcip) to run code with success.</description>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>Web attack: the server answered an attempt of $(srcip) to run code with status $(id).</description>
     <mitre>
       <id>T1190</id>
     </mitre>
     <group>web_attack_success,attack,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
-  <rule id="201010" level="12" frequency="6" timeframe="120">
+  <rule id="201010" level="10" frequency="6" timeframe="120">
     <if_sid>201001, 201002, 201003, 201005</if_sid>
     <if_matched_group>web,accesslog,attack</if_matched_group>
     <same_srcip />
+    <throttle timeframe="3600" series="web-attack">srcip</throttle>
     <description>Web attack: many attacks from $(srcip).</description>
     <mitre>
       <id>T1595.002</id>
@@ -118,6 +135,7 @@
   <rule id="201020" level="5">
     <if_sid>201000</if_sid>
     <id>^4</id>
+    <throttle timeframe="3600" series="web-refusal">srcip</throttle>
     <description>Web access: the request was refused ($(id)).</description>
     <group>web_error,pci_dss_6.5,pci_dss_11.4,</group>
   </rule>
@@ -131,6 +149,7 @@
   <rule id="201022" level="5">
     <if_sid>201020</if_sid>
     <id>^401$|^403$</id>
+    <throttle timeframe="3600" series="web-refusal">srcip</throttle>
     <description>Web access: $(srcip) may not see $(url).</description>
     <group>web_error,access_denied,pci_dss_6.5,pci_dss_10.2.4,</group>
   </rule>
@@ -138,6 +157,7 @@
   <rule id="201023" level="10" frequency="12" timeframe="60">
     <if_matched_sid>201020</if_matched_sid>
     <same_srcip />
+    <throttle timeframe="3600" series="web-refusal">srcip</throttle>
     <description>Web access: $(srcip) got many refusals; it looks for files that are not there.</description>
     <mitre>
       <id>T1595.003</id>
@@ -148,7 +168,8 @@
   <rule id="201024" level="10" frequency="10" timeframe="120">
     <if_matched_sid>201022</if_matched_sid>
     <same_srcip />
-    <description>Web access: $(srcip) was denied again and again.</description>
+    <throttle timeframe="3600" series="web-refusal">srcip</throttle>
+    <description>Web access: $(srcip) was denied repeatedly.</description>
     <mitre>
       <id>T1110</id>
     </mitre>
@@ -158,20 +179,23 @@
   <rule id="201030" level="5">
     <if_sid>201000</if_sid>
     <id>^5</id>
+    <throttle timeframe="3600" series="web-failure" />
     <description>Web access: the server failed ($(id)).</description>
     <group>web_error,service_availability,pci_dss_6.5,</group>
   </rule>
 
   <rule id="201031" level="8" frequency="12" timeframe="60">
     <if_matched_sid>201030</if_matched_sid>
-    <description>Web access: the server fails again and again.</description>
+    <throttle timeframe="3600" series="web-failure" />
+    <description>Web access: the server fails repeatedly.</description>
     <group>service_availability,pci_dss_6.5,</group>
   </rule>
 
   <rule id="201032" level="6">
     <if_sid>201000</if_sid>
     <regex type="pcre2">\] "(?:\\x[0-9A-Fa-f]{2}|\\[rnt0])</regex>
-    <description>Web access: $(srcip) sent something that is no HTTP.</description>
+    <throttle timeframe="3600" series="web-attack">srcip</throttle>
+    <description>Web access: $(srcip) sent data that is not HTTP.</description>
     <mitre>
       <id>T1046</id>
     </mitre>
@@ -181,6 +205,7 @@
   <rule id="201033" level="6">
     <if_sid>201000</if_sid>
     <url type="pcre2">^.{2048}</url>
+    <throttle timeframe="3600" series="web-attack">srcip</throttle>
     <description>Web access: $(srcip) sent a very long request.</description>
     <mitre>
       <id>T1190</id>
@@ -191,6 +216,7 @@
   <rule id="201011" level="7">
     <if_sid>201000</if_sid>
     <url type="pcre2">(?i)/(?:[^/?#]{0,64}/)*(?:c99|r57|b374k|wso\d{0,3}|alfa(?:shell|cgiapi)?|webshell|cmdshell|shell\d{0,2}|phpspy|antsword|behinder|mini(?:shell)?|indoxploit|marijuana|adminer-?shell|cmd)\.(?:php\d?|phtml|jspx?|aspx?|ashx|cfm|cgi)(?:[/?#]|$)</url>
+    <throttle timeframe="3600" series="web-attack">srcip</throttle>
     <description>Web attack: $(srcip) asks for the file of a web shell.</description>
     <mitre>
       <id>T1505.003</id>
@@ -198,10 +224,11 @@
     <group>attack,web_shell,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
-  <rule id="201012" level="12">
+  <rule id="201012" level="10">
     <if_sid>201011</if_sid>
     <id>^2</id>
-    <description>Web attack: the server answered the request of $(srcip) for a web shell with success.</description>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>Web attack: the server answered a request of $(srcip) for a web shell with status $(id).</description>
     <mitre>
       <id>T1505.003</id>
     </mitre>
@@ -219,30 +246,41 @@
   <rule id="201101" level="4">
     <if_sid>201100</if_sid>
     <field name="severity">^error$</field>
+    <throttle timeframe="3600" />
     <description>Apache: an error.</description>
   </rule>
 
   <rule id="201102" level="8">
     <if_sid>201100</if_sid>
     <field name="severity">^emerg$|^alert$|^crit$</field>
-    <description>Apache: a grave error.</description>
+    <description>Apache: a critical error.</description>
     <group>service_availability,</group>
   </rule>
 
-  <rule id="201103" level="5">
+  <!-- The access log reports the same request with status 403. -->
+  <rule id="201103" level="2">
     <if_sid>201101</if_sid>
-    <match>Directory index forbidden by |client denied by server configuration|AH01276|AH01630|AH01797</match>
-    <description>Apache: $(srcip) may not see what it asked for.</description>
+    <match>Directory index forbidden by |AH01276</match>
+    <description>Apache: $(srcip) asked for a directory listing, which is forbidden.</description>
     <mitre>
       <id>T1595.003</id>
     </mitre>
-    <group>access_denied,pci_dss_6.5,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+    <group>apache_denied,access_denied,pci_dss_6.5,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="201112" level="5">
+    <if_sid>201101</if_sid>
+    <match>client denied by server configuration</match>
+    <throttle timeframe="3600" series="web-refusal">srcip</throttle>
+    <description>Apache: the configuration denies access to $(srcip).</description>
+    <group>apache_denied,access_denied,pci_dss_10.2.4,</group>
   </rule>
 
   <rule id="201104" level="10" frequency="8" timeframe="120">
-    <if_matched_sid>201103</if_matched_sid>
+    <if_matched_group>apache_denied</if_matched_group>
     <same_srcip />
-    <description>Apache: $(srcip) was denied again and again.</description>
+    <throttle timeframe="3600" series="web-refusal">srcip</throttle>
+    <description>Apache: $(srcip) was denied repeatedly.</description>
     <mitre>
       <id>T1595.003</id>
     </mitre>
@@ -252,16 +290,18 @@
   <rule id="201105" level="5">
     <if_sid>201101</if_sid>
     <match>authentication failure|password mismatch|not found: /|AH01617|AH01618|AH01614</match>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Apache: a login failed from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
     </mitre>
-    <group>authentication_failed,pci_dss_6.5,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+    <group>service_login_failed,authentication_failed,pci_dss_6.5,pci_dss_10.2.4,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="201106" level="6">
     <if_sid>201101</if_sid>
     <match>Invalid URI in request|AH00126|request failed: URI too long|AH00566|AH00127|AH10244</match>
+    <throttle timeframe="3600">srcip</throttle>
     <description>Apache: $(srcip) sent a request that no browser sends.</description>
     <mitre>
       <id>T1190</id>
@@ -269,16 +309,17 @@
     <group>invalid_request,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
-  <rule id="201107" level="5">
+  <rule id="201107" level="2">
     <if_sid>201101</if_sid>
-    <match>in error state|Can't find child </match>
+    <match>in error state|Can't find child |mod_jk child init</match>
     <description>Apache: a connector to an application server fails.</description>
     <group>service_availability,</group>
   </rule>
 
   <rule id="201108" level="8" frequency="20" timeframe="300">
     <if_matched_sid>201107</if_matched_sid>
-    <description>Apache: a connector to an application server fails again and again.</description>
+    <throttle timeframe="3600" />
+    <description>Apache: a connector to an application server fails repeatedly.</description>
     <group>service_availability,</group>
   </rule>
 
@@ -291,13 +332,14 @@
   <rule id="201110" level="3">
     <if_sid>201109</if_sid>
     <match>resuming normal operations|shutting down|Graceful restart requested</match>
-    <description>Apache: the server started or ended.</description>
+    <description>Apache: the server started or stopped.</description>
     <group>service_availability,</group>
   </rule>
 
   <rule id="201111" level="10">
     <if_sid>201101, 201109</if_sid>
     <match>exit signal Segmentation fault</match>
+    <throttle timeframe="3600" />
     <description>Apache: a process of the server crashed.</description>
     <mitre>
       <id>T1190</id>
@@ -316,19 +358,21 @@
   <rule id="201121" level="4">
     <if_sid>201120</if_sid>
     <field name="severity">^error$</field>
+    <throttle timeframe="3600" />
     <description>nginx: an error.</description>
   </rule>
 
   <rule id="201122" level="8">
     <if_sid>201120</if_sid>
     <field name="severity">^emerg$|^alert$|^crit$</field>
-    <description>nginx: a grave error.</description>
+    <description>nginx: a critical error.</description>
     <group>service_availability,</group>
   </rule>
 
   <rule id="201123" level="5">
     <if_sid>201121</if_sid>
     <match>access forbidden by rule|is forbidden</match>
+    <throttle timeframe="3600" series="web-refusal">srcip</throttle>
     <description>nginx: $(srcip) may not see $(url).</description>
     <mitre>
       <id>T1595.003</id>
@@ -339,6 +383,7 @@
   <rule id="201124" level="5">
     <if_sid>201121</if_sid>
     <match>: password mismatch, | was not found in </match>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>nginx: a login failed from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
@@ -349,6 +394,7 @@
   <rule id="201125" level="10" frequency="8" timeframe="120">
     <if_matched_sid>201124</if_matched_sid>
     <same_srcip />
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>nginx: brute force: many failed logins from $(srcip).</description>
     <mitre>
       <id>T1110</id>
@@ -360,5 +406,60 @@
     <if_sid>201121</if_sid>
     <match>(2: No such file or directory)</match>
     <description>nginx: a file is not there; the access log counts it.</description>
+  </rule>
+
+  <rule id="201128" level="7">
+    <if_sid>201101, 201121</if_sid>
+    <match>ModSecurity: Access denied</match>
+    <throttle timeframe="3600" series="web-attack">srcip</throttle>
+    <description>ModSecurity: a request of $(srcip) was blocked.</description>
+    <mitre><id>T1190</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="201127" level="5">
+    <if_sid>201121</if_sid>
+    <match> limiting requests, | limiting connections by </match>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>nginx: $(srcip) exceeds a rate limit.</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="201129" level="2">
+    <if_sid>201122</if_sid>
+    <match>SSL_do_handshake() failed</match>
+    <description>nginx: a TLS handshake with $(srcip) failed.</description>
+  </rule>
+</group>
+
+<group name="web,haproxy,">
+  <rule id="201140" level="1" accuracy="0" noalert="1">
+    <decoded_as>haproxy</decoded_as>
+    <description>HAProxy: all events.</description>
+  </rule>
+
+  <rule id="201141" level="6">
+    <if_sid>201140</if_sid>
+    <match> is DOWN</match>
+    <throttle timeframe="3600">backend</throttle>
+    <description>HAProxy: the server $(backend) is down.</description>
+    <group>service_availability,</group>
+  </rule>
+
+  <rule id="201142" level="8">
+    <if_sid>201140</if_sid>
+    <match> has no server available</match>
+    <throttle timeframe="3600">backend</throttle>
+    <description>HAProxy: the backend $(backend) has no server left.</description>
+    <group>service_availability,</group>
+  </rule>
+
+  <rule id="201143" level="3">
+    <if_sid>201140</if_sid>
+    <match>SSL handshake failure|SSL client certificate not trusted</match>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>HAProxy: a TLS handshake with $(srcip) failed.</description>
+    <mitre><id>T1046</id></mitre>
+    <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 </group>

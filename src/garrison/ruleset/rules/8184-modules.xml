@@ -1,4 +1,4 @@
-<!-- What the modules of agents report: file integrity, rootcheck, configuration assessment. -->
+<!-- Reports of the agents' modules: file integrity, rootcheck and configuration assessment. -->
 
 <group name="ossec,syscheck,">
   <rule id="202995" level="1" accuracy="0" noalert="1">
@@ -47,7 +47,7 @@
   <rule id="203004" level="9">
     <if_sid>203001, 203002</if_sid>
     <field name="file" type="pcre2">^/etc/(?:passwd|shadow|group|gshadow|sudoers(?:$|\.d/)|security/|pam\.d/|doas\.conf)</field>
-    <description>$(file) was changed, which holds accounts or rights.</description>
+    <description>$(file) was changed; it defines accounts or rights.</description>
     <mitre>
       <id>T1098</id>
       <id>T1556</id>
@@ -58,7 +58,7 @@
   <rule id="203005" level="8">
     <if_sid>203001, 203002</if_sid>
     <field name="file" type="pcre2">^/(?:etc/(?:cron|systemd/system/|init\.d/|rc\.local|ld\.so\.preload|profile(?:$|\.d/))|var/spool/cron/|usr/lib/systemd/system/|lib/systemd/system/)</field>
-    <description>$(file) was changed, which starts programs by itself.</description>
+    <description>$(file) was changed; it starts programs automatically.</description>
     <mitre>
       <id>T1053.003</id>
       <id>T1543.002</id>
@@ -69,7 +69,7 @@
   <rule id="203006" level="8">
     <if_sid>203001, 203002</if_sid>
     <field name="file" type="pcre2">/\.ssh/authorized_keys2?$</field>
-    <description>$(file) was changed, which says who may log in by a key.</description>
+    <description>$(file) was changed; it lists the keys for SSH logins.</description>
     <mitre>
       <id>T1098.004</id>
     </mitre>
@@ -129,7 +129,7 @@
   <rule id="203011" level="9">
     <if_sid>203010</if_sid>
     <field name="file" type="pcre2">(?i)\\CurrentVersion\\(?:Run|RunOnce|RunServices|Winlogon|Image File Execution Options)(?:\\|$)|\\CurrentControlSet\\Services\\</field>
-    <description>The registry value $(file) was changed, which starts programs by itself.</description>
+    <description>The registry value $(file) was changed; it starts programs automatically.</description>
     <mitre>
       <id>T1547.001</id>
       <id>T1112</id>

@@ -1,4 +1,4 @@
-<!-- Windows, as the event channel of agents gives it. Numbers of events are those of the Security and System logs. -->
+<!-- The Windows event channel: Security, System, Defender, tasks, PowerShell and Sysmon. -->
 
 <group name="windows,windows_security,">
   <rule id="203099" level="1" accuracy="0" noalert="1">
@@ -9,14 +9,18 @@
 
   <rule id="203100" level="0" noalert="1">
     <if_sid>203099</if_sid>
-    <field name="win.system.channel" type="pcre2">^Security$</field>
+    <field name="win.system.channel" type="osmatch">^Security$</field>
+    <alias name="srcip">win.eventdata.ipAddress, win.eventdata.sourceAddress</alias>
+    <alias name="dstuser">win.eventdata.targetUserName</alias>
+    <alias name="srcuser">win.eventdata.subjectUserName, win.logFileCleared.subjectUserName</alias>
     <description>Windows: all events of the security log.</description>
   </rule>
 
   <rule id="203101" level="5">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:4625)$</field>
+    <field name="win.system.eventID" type="osmatch">^4625$</field>
     <options>no_full_log</options>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Windows: a login of $(win.eventdata.targetUserName) failed on $(win.system.computer).</description>
     <mitre>
       <id>T1110.001</id>
@@ -27,6 +31,7 @@
   <rule id="203102" level="10" frequency="8" timeframe="120">
     <if_matched_sid>203101</if_matched_sid>
     <same_field>win.eventdata.ipAddress</same_field>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Windows: brute force: 8 failed logins from $(win.eventdata.ipAddress) within two minutes.</description>
     <mitre>
       <id>T1110.001</id>
@@ -38,7 +43,8 @@
     <if_matched_sid>203101</if_matched_sid>
     <same_field>win.eventdata.ipAddress</same_field>
     <different_field>win.eventdata.targetUserName</different_field>
-    <description>Windows: $(win.eventdata.ipAddress) tries one user after the other.</description>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Windows: $(win.eventdata.ipAddress) tries many users (password spraying).</description>
     <mitre>
       <id>T1110.003</id>
     </mitre>
@@ -47,8 +53,9 @@
 
   <rule id="203104" level="3">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:4624)$</field>
+    <field name="win.system.eventID" type="osmatch">^4624$</field>
     <options>no_full_log</options>
+    <throttle timeframe="3600">dstuser, srcip</throttle>
     <description>Windows: $(win.eventdata.targetUserName) logged in on $(win.system.computer).</description>
     <mitre>
       <id>T1078</id>
@@ -88,7 +95,7 @@
 
   <rule id="203108" level="8">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:4720)$</field>
+    <field name="win.system.eventID" type="osmatch">^4720$</field>
     <options>no_full_log</options>
     <description>Windows: the user $(win.eventdata.targetUserName) was added by $(win.eventdata.subjectUserName).</description>
     <mitre>
@@ -99,7 +106,7 @@
 
   <rule id="203109" level="8">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:4726)$</field>
+    <field name="win.system.eventID" type="osmatch">^4726$</field>
     <options>no_full_log</options>
     <description>Windows: the user $(win.eventdata.targetUserName) was removed by $(win.eventdata.subjectUserName).</description>
     <mitre>
@@ -110,7 +117,7 @@
 
   <rule id="203110" level="5">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:4722|4725|4738|4767|4781)$</field>
+    <field name="win.system.eventID" type="osmatch">^4722$|^4725$|^4738$|^4767$|^4781$</field>
     <options>no_full_log</options>
     <description>Windows: the account $(win.eventdata.targetUserName) was changed by $(win.eventdata.subjectUserName).</description>
     <mitre>
@@ -121,7 +128,7 @@
 
   <rule id="203111" level="5">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:4723|4724)$</field>
+    <field name="win.system.eventID" type="osmatch">^4723$|^4724$</field>
     <options>no_full_log</options>
     <description>Windows: the password of $(win.eventdata.targetUserName) was changed by $(win.eventdata.subjectUserName).</description>
     <mitre>
@@ -132,7 +139,7 @@
 
   <rule id="203112" level="5">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:4728|4732|4756)$</field>
+    <field name="win.system.eventID" type="osmatch">^4728$|^4732$|^4756$</field>
     <options>no_full_log</options>
     <description>Windows: somebody was added to the group $(win.eventdata.targetUserName).</description>
     <mitre>
@@ -145,7 +152,7 @@
     <if_sid>203112</if_sid>
     <field name="win.eventdata.targetSid" type="pcre2">^S-1-5-32-(?:544|548|549|551)$|^S-1-5-21-.*-(?:512|518|519)$</field>
     <options>no_full_log</options>
-    <description>Windows: somebody was added to $(win.eventdata.targetUserName), whose members rule the machine or the domain.</description>
+    <description>Windows: somebody was added to $(win.eventdata.targetUserName), whose members administer the machine or the domain.</description>
     <mitre>
       <id>T1098</id>
     </mitre>
@@ -154,7 +161,7 @@
 
   <rule id="203114" level="5">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:4740)$</field>
+    <field name="win.system.eventID" type="osmatch">^4740$</field>
     <options>no_full_log</options>
     <description>Windows: the account $(win.eventdata.targetUserName) was locked.</description>
     <mitre>
@@ -165,7 +172,7 @@
 
   <rule id="203115" level="12">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:1102)$</field>
+    <field name="win.system.eventID" type="osmatch">^1102$</field>
     <options>no_full_log</options>
     <description>Windows: the security log was cleared on $(win.system.computer).</description>
     <mitre>
@@ -176,7 +183,7 @@
 
   <rule id="203116" level="8">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:4719)$</field>
+    <field name="win.system.eventID" type="osmatch">^4719$</field>
     <options>no_full_log</options>
     <description>Windows: the audit policy was changed.</description>
     <mitre>
@@ -187,7 +194,7 @@
 
   <rule id="203117" level="5">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:4698|4702)$</field>
+    <field name="win.system.eventID" type="osmatch">^4698$|^4702$</field>
     <options>no_full_log</options>
     <description>Windows: the scheduled task $(win.eventdata.taskName) was made or changed.</description>
     <mitre>
@@ -198,8 +205,9 @@
 
   <rule id="203118" level="5">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:4697)$</field>
+    <field name="win.system.eventID" type="osmatch">^4697$</field>
     <options>no_full_log</options>
+    <alias name="image">win.eventdata.serviceFileName</alias>
     <description>Windows: the service $(win.eventdata.serviceName) was installed.</description>
     <mitre>
       <id>T1543.003</id>
@@ -209,40 +217,138 @@
 
   <rule id="203119" level="5">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:4771|4776)$</field>
+    <field name="win.system.eventID" type="osmatch">^4768$|^4771$|^4776$</field>
     <field name="win.system.severityValue" type="pcre2">^AUDIT_FAILURE$</field>
     <options>no_full_log</options>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Windows: a domain login of $(win.eventdata.targetUserName) failed.</description>
     <mitre>
       <id>T1110.001</id>
     </mitre>
-    <group>authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="203120" level="4">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:4648)$</field>
+    <field name="win.system.eventID" type="osmatch">^4648$</field>
     <options>no_full_log</options>
+    <throttle timeframe="3600">srcuser, dstuser</throttle>
     <description>Windows: $(win.eventdata.subjectUserName) acted with the password of $(win.eventdata.targetUserName).</description>
     <mitre>
       <id>T1078</id>
     </mitre>
     <group>authentication_success,pci_dss_10.2.5,</group>
   </rule>
+
+  <rule id="203121" level="0">
+    <if_sid>203104, 203120</if_sid>
+    <field name="win.eventdata.targetUserName" type="pcre2">\$$|^(?:SYSTEM|(?:DWM|UMFD)-\d+)$</field>
+    <regex type="pcre2" negate="yes">"logonType":"(?:9|10)"</regex>
+    <description>Windows: a computer account or a part of Windows logged in.</description>
+  </rule>
+
+  <rule id="203122" level="5">
+    <if_sid>203100</if_sid>
+    <field name="win.system.eventID" type="osmatch">^1100$</field>
+    <options>no_full_log</options>
+    <description>Windows: the event log service stopped on $(win.system.computer).</description>
+    <mitre><id>T1562.002</id></mitre>
+    <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
+  </rule>
+
+  <rule id="203123" level="8">
+    <if_sid>203100</if_sid>
+    <field name="win.system.eventID" type="osmatch">^1104$</field>
+    <throttle timeframe="3600" />
+    <options>no_full_log</options>
+    <description>Windows: the security log is full.</description>
+    <group>service_availability,</group>
+  </rule>
+
+  <rule id="203124" level="2">
+    <if_sid>203117</if_sid>
+    <field name="win.system.eventID" type="osmatch">^4702$</field>
+    <field name="win.eventdata.taskName" type="pcre2">^\\+Microsoft\\+Windows\b</field>
+    <field name="win.eventdata.subjectUserSid" type="osmatch">^S-1-5-18$|^S-1-5-19$|^S-1-5-20$</field>
+    <options>no_full_log</options>
+    <description>Windows updated its own scheduled task $(win.eventdata.taskName).</description>
+  </rule>
+
+  <rule id="203125" level="9">
+    <if_sid>203117</if_sid>
+    <field name="win.eventdata.taskContent" type="pcre2">(?i)powershell|mshta|[wc]script|\\(?:Temp|Users\\+Public)\b</field>
+    <field name="win.system.eventID" type="osmatch">^4698$</field>
+    <options>no_full_log</options>
+    <description>Windows: the scheduled task $(win.eventdata.taskName) runs a script host or a file in a temporary folder.</description>
+    <mitre><id>T1053.005</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="203126" level="4">
+    <if_sid>203100</if_sid>
+    <field name="win.system.eventID" type="osmatch">^4699$|^4701$</field>
+    <throttle timeframe="3600">win.eventdata.taskName</throttle>
+    <options>no_full_log</options>
+    <description>Windows: the scheduled task $(win.eventdata.taskName) was deleted or disabled.</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="203127" level="5">
+    <if_sid>203100</if_sid>
+    <field name="win.system.eventID" type="osmatch">^4727$|^4729$|^4730$|^4731$|^4733$|^4734$|^4741$|^4743$|^4754$|^4757$|^4758$</field>
+    <options>no_full_log</options>
+    <description>Windows: $(srcuser) changed the group or computer account $(win.eventdata.targetUserName).</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="203128" level="8">
+    <if_sid>203100</if_sid>
+    <field name="win.system.eventID" type="osmatch">^4706$|^4707$|^4713$|^4739$|^4765$|^4794$</field>
+    <options>no_full_log</options>
+    <description>Windows: $(srcuser) changed a trust, a domain policy, a SID history or the recovery password.</description>
+    <mitre><id>T1484</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="203129" level="12">
+    <if_sid>203100</if_sid>
+    <field name="win.system.eventID" type="osmatch">^4662$</field>
+    <field name="win.eventdata.properties" type="pcre2">(?i)1131f6ad-9c07-11d1-f79f-00c04fc2dcd2</field>
+    <field name="win.eventdata.subjectUserName" type="pcre2" negate="yes">\$$|^MSOL_</field>
+    <throttle timeframe="3600">srcuser</throttle>
+    <options>no_full_log</options>
+    <description>Windows: the user $(srcuser) replicated the passwords of the domain.</description>
+    <mitre><id>T1003.006</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="203130" level="6">
+    <if_sid>203100</if_sid>
+    <field name="win.system.eventID" type="osmatch">^4769$</field>
+    <field name="win.eventdata.ticketEncryptionType" type="osmatch">^0x17$</field>
+    <field name="win.eventdata.serviceName" type="pcre2" negate="yes">\$$|^krbtgt</field>
+    <throttle timeframe="3600">dstuser</throttle>
+    <options>no_full_log</options>
+    <description>Windows: $(dstuser) got a service ticket with weak encryption for $(win.eventdata.serviceName).</description>
+    <mitre><id>T1558.003</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
 </group>
 
 <group name="windows,windows_system,">
   <rule id="203150" level="0" noalert="1">
     <if_sid>203099</if_sid>
-    <field name="win.system.channel" type="pcre2">^System$</field>
+    <field name="win.system.channel" type="osmatch">^System$</field>
     <description>Windows: all events of the system log.</description>
   </rule>
 
   <rule id="203151" level="5">
     <if_sid>203150</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:7045)$</field>
+    <field name="win.system.eventID" type="osmatch">^7045$</field>
     <field name="win.system.providerName" type="pcre2">^Service Control Manager$</field>
     <options>no_full_log</options>
+    <alias name="image">win.eventdata.imagePath</alias>
     <description>Windows: the service $(win.eventdata.serviceName) was installed: $(win.eventdata.imagePath).</description>
     <mitre>
       <id>T1543.003</id>
@@ -251,10 +357,10 @@
   </rule>
 
   <rule id="203152" level="10">
-    <if_sid>203151</if_sid>
-    <field name="win.eventdata.imagePath" type="pcre2">(?i)%COMSPEC%|cmd(?:\.exe)?\s+/[ck]|powershell|\\(?:Temp|Users\\Public|ProgramData)\\|\\\\127\.0\.0\.1\\</field>
+    <if_sid>203118, 203151</if_sid>
+    <field name="image" type="pcre2">(?i)%COMSPEC%|PSEXESVC|cmd(?:\.exe)?\s+/[ck]|powershell|\\(?:Temp|Users\\Public|ProgramData)\\|\\\\127\.0\.0\.1\\</field>
     <options>no_full_log</options>
-    <description>Windows: the service $(win.eventdata.serviceName) runs a shell or a file of a folder for temporary files.</description>
+    <description>Windows: the service $(win.eventdata.serviceName) runs a shell or a file in a writable folder.</description>
     <mitre>
       <id>T1543.003</id>
       <id>T1569.002</id>
@@ -264,7 +370,7 @@
 
   <rule id="203153" level="8">
     <if_sid>203150</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:104)$</field>
+    <field name="win.system.eventID" type="osmatch">^104$</field>
     <field name="win.system.providerName" type="pcre2">(?i)Eventlog</field>
     <options>no_full_log</options>
     <description>Windows: a log was cleared on $(win.system.computer).</description>
@@ -274,12 +380,47 @@
     <group>audit_tampering,pci_dss_10.5,nist_800_53_AU.9,</group>
   </rule>
 
-  <rule id="203154" level="3">
+  <rule id="203154" level="2">
     <if_sid>203150</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:7036|7040)$</field>
+    <field name="win.system.eventID" type="osmatch">^7036$|^7040$</field>
     <field name="win.system.providerName" type="pcre2">^Service Control Manager$</field>
     <options>no_full_log</options>
-    <description>Windows: a service was started, stopped or set otherwise.</description>
+    <description>Windows: a service started, stopped or got another start type.</description>
+    <group>service_availability,</group>
+  </rule>
+
+  <rule id="203155" level="3">
+    <if_sid>203152</if_sid>
+    <field name="image" type="pcre2">(?i)^"?(?:\\+\?\?\\+)?(?:C:\\+ProgramData|%ProgramData%)\\+Microsoft\\+(?:Windows Defender|Microsoft Antimalware)\\+(?:Definition Updates|Platform)\\+[{\w][\w{}.-]*\\+\w+\.(?:sys|exe)"?$</field>
+    <throttle timeframe="3600" />
+    <options>no_full_log</options>
+    <description>Windows Defender updated its own driver or service.</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="203156" level="0">
+    <if_sid>203118, 203151</if_sid>
+    <field name="win.eventdata.serviceName" type="pcre2">_[0-9a-f]{4,8}$</field>
+    <field name="image" type="pcre2">(?i)^C:\\+Windows\\+system32\\+svchost\.exe -k \w+(?: -p)?$</field>
+    <description>Windows started a service for a user session.</description>
+  </rule>
+
+  <rule id="203157" level="8">
+    <if_sid>203154</if_sid>
+    <field name="win.eventdata.param3" type="osmatch">^disabled$</field>
+    <field name="win.eventdata.param4" type="osmatch">^EventLog$|^WinDefend$|^MpsSvc$|^Sense$|^Sysmon$|^Sysmon64$|^WazuhSvc$</field>
+    <options>no_full_log</options>
+    <description>Windows: the protective service $(win.eventdata.param1) was disabled.</description>
+    <mitre><id>T1562.001</id></mitre>
+    <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
+  </rule>
+
+  <rule id="203158" level="5">
+    <if_sid>203150</if_sid>
+    <field name="win.system.eventID" type="osmatch">^7031$|^7034$</field>
+    <throttle timeframe="3600">win.eventdata.param1</throttle>
+    <options>no_full_log</options>
+    <description>Windows: the service $(win.eventdata.param1) crashed.</description>
     <group>service_availability,</group>
   </rule>
 </group>
@@ -287,13 +428,13 @@
 <group name="windows,windows_defender,">
   <rule id="203170" level="0" noalert="1">
     <if_sid>203099</if_sid>
-    <field name="win.system.channel" type="pcre2">^Microsoft-Windows-Windows Defender/Operational$</field>
+    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-Windows Defender/Operational$</field>
     <description>Windows Defender: all events.</description>
   </rule>
 
   <rule id="203171" level="10">
     <if_sid>203170</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:1006|1015|1116)$</field>
+    <field name="win.system.eventID" type="osmatch">^1006$|^1015$|^1116$|^1117$|^1118$|^1119$</field>
     <options>no_full_log</options>
     <description>Windows Defender: malware was found on $(win.system.computer).</description>
     <mitre>
@@ -304,12 +445,235 @@
 
   <rule id="203172" level="8">
     <if_sid>203170</if_sid>
-    <field name="win.system.eventID" type="pcre2">^(?:5001|5010|5012)$</field>
+    <field name="win.system.eventID" type="osmatch">^5001$|^5010$|^5012$</field>
     <options>no_full_log</options>
     <description>Windows Defender: the protection was switched off on $(win.system.computer).</description>
     <mitre>
       <id>T1562.001</id>
     </mitre>
     <group>protection_off,pci_dss_5.1,nist_800_53_SI.3,</group>
+  </rule>
+
+  <rule id="203173" level="8">
+    <if_sid>203170</if_sid>
+    <field name="win.system.eventID" type="osmatch">^5007$</field>
+    <match>Exclusions</match>
+    <options>no_full_log</options>
+    <description>Windows Defender: an exclusion was changed.</description>
+    <mitre><id>T1562.001</id></mitre>
+    <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
+  </rule>
+</group>
+
+<group name="windows,windows_tasks,">
+  <rule id="203180" level="4">
+    <if_sid>203099</if_sid>
+    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-TaskScheduler/Operational$</field>
+    <field name="win.system.eventID" type="osmatch">^106$</field>
+    <throttle timeframe="3600">win.eventdata.taskName</throttle>
+    <options>no_full_log</options>
+    <description>Windows: the scheduled task $(win.eventdata.taskName) was registered.</description>
+    <mitre><id>T1053.005</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+</group>
+
+<group name="windows,sysmon,">
+  <rule id="203200" level="0" noalert="1">
+    <if_sid>203099</if_sid>
+    <field name="win.system.channel" type="osmatch">^Microsoft-Windows-Sysmon/Operational$</field>
+    <alias name="srcip">win.eventdata.sourceIp</alias>
+    <alias name="dstip">win.eventdata.destinationIp</alias>
+    <alias name="dstport">win.eventdata.destinationPort</alias>
+    <alias name="srcuser">win.eventdata.user, win.eventdata.sourceUser</alias>
+    <description>Sysmon: all events.</description>
+  </rule>
+
+  <!-- The bit 0x10 of the access mask allows reading memory. -->
+  <rule id="203201" level="12">
+    <if_sid>203200</if_sid>
+    <field name="win.system.eventID" type="osmatch">^10$</field>
+    <field name="win.eventdata.targetImage" type="pcre2">(?i)\\lsass\.exe$</field>
+    <field name="win.eventdata.grantedAccess" type="pcre2">(?i)[13579bdf][0-9a-f]$</field>
+    <field name="win.eventdata.sourceImage" type="pcre2" negate="yes">(?i)^C:\\+(?:Windows\\+(?:Sysmon(?:64)?|system32\\+(?:csrss|wininit|services|svchost|lsass|lsm|mrt|msiexec|wbem\\+wmiprvse))\.exe$|Program Files(?: \(x86\))?\\|ProgramData\\+Microsoft\\+Windows Defender\\+Platform\b)</field>
+    <throttle timeframe="3600">win.eventdata.sourceImage</throttle>
+    <options>no_full_log</options>
+    <description>Sysmon: $(win.eventdata.sourceImage) opened the memory of LSASS, which holds passwords.</description>
+    <mitre><id>T1003.001</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="203202" level="8">
+    <if_sid>203200</if_sid>
+    <field name="win.system.eventID" type="osmatch">^8$</field>
+    <field name="win.eventdata.sourceImage" type="pcre2" negate="yes">(?i)^C:\\+(?:Windows\\+system32\\+(?:csrss|wininit|winlogon|services|svchost|dwm)\.exe$|Program Files|ProgramData\\+Microsoft\\+Windows Defender)</field>
+    <throttle timeframe="3600">win.eventdata.sourceImage</throttle>
+    <options>no_full_log</options>
+    <description>Sysmon: $(win.eventdata.sourceImage) started a thread in $(win.eventdata.targetImage).</description>
+    <mitre><id>T1055</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="203203" level="7">
+    <if_sid>203200</if_sid>
+    <field name="win.system.eventID" type="osmatch">^13$</field>
+    <field name="win.eventdata.targetObject" type="pcre2">(?i)\\CurrentVersion\\+(?:Run(?:Once)?\\|Winlogon\\+(?:Shell|Userinit)$|Image File Execution Options\\.{1,80}\\Debugger$)</field>
+    <throttle timeframe="3600">win.eventdata.targetObject, win.eventdata.details</throttle>
+    <options>no_full_log</options>
+    <description>Sysmon: $(win.eventdata.image) set an autostart entry: $(win.eventdata.targetObject).</description>
+    <mitre><id>T1547.001</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="203204" level="7">
+    <if_sid>203200</if_sid>
+    <field name="win.system.eventID" type="osmatch">^11$</field>
+    <field name="win.eventdata.targetFilename" type="pcre2">(?i)\\Programs\\+Startup\\+.{1,200}\.(?:exe|lnk|url|bat|cmd|vb[se]|jse?|ps1|hta|scr)$|\\wwwroot\\.{1,200}\.as[hp]x?$|lsass[^\\]{0,40}\.dmp$</field>
+    <options>no_full_log</options>
+    <description>Sysmon: $(win.eventdata.image) wrote an autostart file, a web script or a dump of LSASS: $(win.eventdata.targetFilename).</description>
+    <mitre><id>T1547.001</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="203205" level="8">
+    <if_sid>203200</if_sid>
+    <field name="win.system.eventID" type="osmatch">^19$|^20$|^21$</field>
+    <options>no_full_log</options>
+    <description>Sysmon: a WMI subscription was changed.</description>
+    <mitre><id>T1546.003</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="203206" level="8">
+    <if_sid>203200</if_sid>
+    <field name="win.system.eventID" type="osmatch">^25$</field>
+    <throttle timeframe="3600">win.eventdata.image</throttle>
+    <options>no_full_log</options>
+    <description>Sysmon: the image of the process $(win.eventdata.image) was altered.</description>
+    <mitre><id>T1055.012</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="203207" level="6">
+    <if_sid>203200</if_sid>
+    <field name="win.system.eventID" type="osmatch">^4$|^16$</field>
+    <match negate="yes">"state":"Started"</match>
+    <options>no_full_log</options>
+    <description>Sysmon: the service stopped or its configuration was changed.</description>
+    <mitre><id>T1562.001</id></mitre>
+    <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
+  </rule>
+
+  <rule id="203208" level="8">
+    <if_sid>203200</if_sid>
+    <field name="win.system.eventID" type="osmatch">^6$</field>
+    <field name="win.eventdata.signed" type="osmatch">^false$</field>
+    <options>no_full_log</options>
+    <description>Sysmon: the unsigned driver $(win.eventdata.imageLoaded) was loaded.</description>
+    <mitre><id>T1014</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="203209" level="6">
+    <if_sid>203200</if_sid>
+    <field name="win.system.eventID" type="osmatch">^3$</field>
+    <field name="win.eventdata.image" type="pcre2">(?i)\\(?:mshta|regsvr32|certutil|[wc]script|notepad)\.exe$|\\Users\\+Public\b</field>
+    <throttle timeframe="3600">win.eventdata.image, dstip</throttle>
+    <options>no_full_log</options>
+    <description>Sysmon: $(win.eventdata.image) connected to $(dstip), which is unusual for this program.</description>
+    <mitre><id>T1218</id></mitre>
+  </rule>
+</group>
+
+<!-- Commands from Sysmon event 1, Security event 4688 and PowerShell event 4104. Sigma rules detect many more. -->
+<group name="windows,windows_process,">
+  <rule id="203220" level="0" noalert="1">
+    <if_sid>203099</if_sid>
+    <field name="win.system.eventID" type="osmatch">^1$|^4688$|^4104$</field>
+    <field name="win.system.channel" type="osmatch">^Security$|^Microsoft-Windows-Sysmon/Operational$|^Microsoft-Windows-PowerShell/Operational$|^PowerShellCore/Operational$</field>
+    <alias name="command">win.eventdata.commandLine, win.eventdata.scriptBlockText</alias>
+    <alias name="image">win.eventdata.image, win.eventdata.newProcessName</alias>
+    <alias name="parent_image">win.eventdata.parentImage, win.eventdata.parentProcessName</alias>
+    <description>Windows: all new processes and script blocks.</description>
+  </rule>
+
+  <rule id="203221" level="10">
+    <if_sid>203220</if_sid>
+    <field name="command" type="pcre2">(?i)(?:powershell|pwsh).{0,200} [-/]e(?:c|n[a-z]*)? +"?[a-z0-9+/]{4}</field>
+    <throttle timeframe="3600">command</throttle>
+    <options>no_full_log</options>
+    <description>Windows: a command on $(win.system.computer) runs encoded PowerShell code.</description>
+    <mitre><id>T1059.001</id><id>T1027</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="203222" level="10">
+    <if_sid>203220</if_sid>
+    <field name="command" type="pcre2">(?i)certutil.{0,100}[-/](?:urlcache|decode)|bitsadmin.{0,100}/transfer|(?:mshta|regsvr32|msiexec|rundll32)(?:\.exe)?"? .{0,60}(?:https?|javascript|vbscript):|\.Download(?:String|File|Data)\(|\b(?:iwr|irm|Invoke-WebRequest|Invoke-RestMethod) .{0,200}\| *(?:iex|Invoke-Expression)|\biex ?\((?:iwr|irm|Invoke-Web)</field>
+    <throttle timeframe="3600">command</throttle>
+    <options>no_full_log</options>
+    <description>Windows: a command on $(win.system.computer) downloads a file or code with a tool of Windows.</description>
+    <mitre><id>T1105</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="203223" level="12">
+    <if_sid>203220</if_sid>
+    <field name="command" type="pcre2">(?i)vssadmin.{0,20}(?:delete +shadows|resize +shadowstorage)|shadowcopy.{0,40}delete|wbadmin.{0,20}delete|bcdedit.{0,60}(?:recoveryenabled +no|ignoreallfailures)</field>
+    <throttle timeframe="3600">command</throttle>
+    <options>no_full_log</options>
+    <description>Windows: a command on $(win.system.computer) deletes backups or disables recovery.</description>
+    <mitre><id>T1490</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="203224" level="12">
+    <if_sid>203220</if_sid>
+    <field name="command" type="pcre2">(?i)sekurlsa::|lsadump::|mimikatz|comsvcs.{0,20}(?:minidump|#24)|procdump.{0,60}lsass|\breg(?:\.exe)?"? +save +"?(?:hklm|hkey_local_machine)\\+(?:sam|security|system)\b|ntdsutil.{0,80}ifm|\\ntds\.dit</field>
+    <throttle timeframe="3600">command</throttle>
+    <options>no_full_log</options>
+    <description>Windows: a command on $(win.system.computer) reads stored passwords.</description>
+    <mitre><id>T1003</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="203225" level="10">
+    <if_sid>203220</if_sid>
+    <field name="command" type="pcre2">(?i)wevtutil(?:\.exe)?"? +(?:cl|clear-log) |Clear-EventLog +[-\w]|auditpol.{0,80}(?:/clear|:disable)|-MpPreference .{0,80}-(?:Disable|Exclusion)|advfirewall +set .{0,30}state +off|fsutil.{0,20}deletejournal</field>
+    <throttle timeframe="3600">command</throttle>
+    <options>no_full_log</options>
+    <description>Windows: a command on $(win.system.computer) clears logs or disables a protection.</description>
+    <mitre><id>T1562.001</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="203226" level="7">
+    <if_sid>203220</if_sid>
+    <field name="command" type="pcre2">(?i)\bnet1?(?:\.exe)?"? +(?:user|localgroup|group) .{0,120}/add|schtasks.{0,20}/create|\bsc(?:\.exe)?"? +create |\breg(?:\.exe)?"? +add .{0,80}\\Run</field>
+    <throttle timeframe="3600">command</throttle>
+    <options>no_full_log</options>
+    <description>Windows: a command on $(win.system.computer) adds a user, a service, a task or an autostart entry.</description>
+    <mitre><id>T1136</id><id>T1053.005</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="203227" level="5">
+    <if_sid>203220</if_sid>
+    <field name="command" type="pcre2">(?i)whoami(?:\.exe)?"? +/(?:all|priv|groups)|nltest.{0,20}/(?:domain_trusts|dclist)|\bgroup +"?(?:domain|enterprise) admins</field>
+    <throttle timeframe="3600">command</throttle>
+    <options>no_full_log</options>
+    <description>Windows: a command on $(win.system.computer) lists rights, administrators or trusts.</description>
+    <mitre><id>T1087</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="203228" level="10">
+    <if_sid>203220</if_sid>
+    <field name="parent_image" type="pcre2">(?i)\\(?:winword|excel|powerpnt|outlook|onenote|acrord32|w3wp|httpd|nginx|sqlservr|tomcat\d*)\.exe$</field>
+    <field name="image" type="pcre2">(?i)\\(?:cmd|powershell|pwsh|[wc]script|mshta|regsvr32|certutil)\.exe$</field>
+    <options>no_full_log</options>
+    <description>Windows: $(parent_image) started the shell or script host $(image).</description>
+    <mitre><id>T1059</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 </group>

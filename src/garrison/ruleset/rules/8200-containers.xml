@@ -10,6 +10,7 @@
     <if_sid>202000</if_sid>
     <field name="severity" type="pcre2">^(?:error|warning)$</field>
     <regex type="pcre2">level=error </regex>
+    <throttle timeframe="3600">message</throttle>
     <description>Container engine: an error: $(message)</description>
     <group>service_availability,</group>
   </rule>
@@ -17,7 +18,7 @@
   <rule id="202002" level="8">
     <if_sid>202000</if_sid>
     <field name="severity" type="pcre2">^(?:fatal|panic)$</field>
-    <description>Container engine: it cannot go on: $(message)</description>
+    <description>Container engine: fatal error: $(message)</description>
     <group>service_availability,</group>
   </rule>
 
@@ -34,6 +35,7 @@
   <rule id="202004" level="5">
     <if_sid>202001</if_sid>
     <regex type="pcre2">(?i)(?:manifest unknown|pull access denied|Not continuing with pull)</regex>
+    <throttle timeframe="3600">message</throttle>
     <description>Container engine: an image could not be pulled.</description>
     <group>service_availability,</group>
   </rule>
@@ -93,6 +95,7 @@
   <rule id="202031" level="3">
     <if_sid>202030</if_sid>
     <field name="severity" type="pcre2">^[EF]$</field>
+    <throttle timeframe="3600" />
     <description>kubelet: an error.</description>
     <group>service_availability,</group>
   </rule>
@@ -100,6 +103,7 @@
   <rule id="202032" level="5">
     <if_sid>202031</if_sid>
     <match>CrashLoopBackOff|back-off</match>
+    <throttle timeframe="3600">pod</throttle>
     <description>kubelet: a container of $(pod) does not stay up.</description>
     <group>service_availability,</group>
   </rule>
@@ -107,6 +111,7 @@
   <rule id="202033" level="5">
     <if_sid>202031</if_sid>
     <match>ImagePullBackOff|ErrImagePull</match>
+    <throttle timeframe="3600">pod</throttle>
     <description>kubelet: an image of $(pod) cannot be pulled.</description>
     <group>service_availability,</group>
   </rule>
@@ -124,7 +129,7 @@
   <rule id="202035" level="7">
     <if_sid>202030</if_sid>
     <regex type="pcre2">(?i)eviction manager: (?:must evict|attempting to reclaim)</regex>
-    <description>kubelet: the node has no room left and throws out pods.</description>
+    <description>kubelet: the node is short of resources and evicts pods.</description>
     <group>service_availability,</group>
   </rule>
 </group>
@@ -133,7 +138,10 @@
   <rule id="202050" level="1" accuracy="0" noalert="1">
     <decoded_as>json</decoded_as>
     <field name="apiVersion" type="pcre2">^audit\.k8s\.io/</field>
-    <field name="stage" type="pcre2">^ResponseComplete$</field>
+    <field name="stage" type="pcre2">^Response(?:Complete|Started)$</field>
+    <alias name="srcip">sourceIPs</alias>
+    <alias name="srcuser">user.username</alias>
+    <alias name="action">verb</alias>
     <description>Kubernetes: all answered requests of the audit log.</description>
   </rule>
 
@@ -142,6 +150,7 @@
     <field name="objectRef.resource" type="pcre2">^pods$</field>
     <field name="objectRef.subresource" type="pcre2">^(?:exec|attach|portforward)$</field>
     <field name="responseStatus.code" type="pcre2">^(?:101|2\d\d)$</field>
+    <throttle timeframe="3600">auditID</throttle>
     <description>Kubernetes: $(user.username) opened a shell or a connection into the pod $(objectRef.name).</description>
     <mitre>
       <id>T1609</id>
@@ -152,6 +161,7 @@
   <rule id="202052" level="5">
     <if_sid>202050</if_sid>
     <field name="responseStatus.code" type="pcre2">^403$</field>
+    <throttle timeframe="3600" series="kubernetes">srcuser</throttle>
     <description>Kubernetes: $(user.username) was refused: $(verb) $(objectRef.resource).</description>
     <mitre>
       <id>T1613</id>
@@ -162,7 +172,8 @@
   <rule id="202053" level="10" frequency="10" timeframe="120">
     <if_matched_sid>202052</if_matched_sid>
     <same_field>user.username</same_field>
-    <description>Kubernetes: $(user.username) was refused again and again; somebody tries what the account may do.</description>
+    <throttle timeframe="3600" series="kubernetes">srcuser</throttle>
+    <description>Kubernetes: $(user.username) was refused repeatedly; somebody may be probing the rights of the account.</description>
     <mitre>
       <id>T1613</id>
       <id>T1087</id>
@@ -173,6 +184,7 @@
   <rule id="202054" level="5">
     <if_sid>202050</if_sid>
     <field name="responseStatus.code" type="pcre2">^401$</field>
+    <throttle timeframe="3600">srcip</throttle>
     <description>Kubernetes: a request without valid credentials was refused.</description>
     <mitre>
       <id>T1078</id>
@@ -197,7 +209,7 @@
     <field name="objectRef.resource" type="pcre2">^(?:cluster)?rolebindings$</field>
     <field name="verb" type="pcre2">^(?:create|update|patch)$</field>
     <field name="responseStatus.code" type="pcre2">^2\d\d$</field>
-    <description>Kubernetes: $(user.username) gave out rights: $(verb) $(objectRef.resource) $(objectRef.name).</description>
+    <description>Kubernetes: $(user.username) granted rights: $(verb) $(objectRef.resource) $(objectRef.name).</description>
     <mitre>
       <id>T1098.006</id>
     </mitre>
@@ -261,5 +273,40 @@
       <id>T1610</id>
     </mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+</group>
+
+<!-- Events of Docker, from the agent's docker-listener module or from `docker events` in JSON. -->
+<group name="containers,docker,">
+  <rule id="202010" level="1" accuracy="0" noalert="1">
+    <decoded_as>json</decoded_as>
+    <regex type="pcre2">"timeNano" ?:|"integration" ?: ?"docker"</regex>
+    <alias name="action">docker.Action, Action, docker.status, status</alias>
+    <alias name="container">docker.Actor.Attributes.name, Actor.Attributes.name</alias>
+    <description>Docker: all events.</description>
+  </rule>
+
+  <rule id="202011" level="3">
+    <if_sid>202010</if_sid>
+    <action type="osmatch">^create$|^start$|^stop$|^die$|^destroy$|^pull$|^push$|^delete$|^commit$|^export$</action>
+    <throttle timeframe="3600">action, container</throttle>
+    <description>Docker: $(action) $(container).</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="202012" level="5">
+    <if_sid>202010</if_sid>
+    <action type="pcre2">^exec_start</action>
+    <throttle timeframe="3600">container, action</throttle>
+    <description>Docker: a command ran in the container $(container): $(action).</description>
+    <mitre><id>T1609</id></mitre>
+  </rule>
+
+  <rule id="202013" level="6">
+    <if_sid>202010</if_sid>
+    <action type="osmatch">^oom$|^health_status: unhealthy$</action>
+    <throttle timeframe="3600">container</throttle>
+    <description>Docker: the container $(container) is unhealthy or out of memory.</description>
+    <group>service_availability,</group>
   </rule>
 </group>

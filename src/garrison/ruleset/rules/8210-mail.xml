@@ -9,6 +9,7 @@
   <rule id="202301" level="5">
     <if_sid>202300</if_sid>
     <regex type="pcre2">^warning: \S+: SASL \S+ authentication failed</regex>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Postfix: a login failed from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
@@ -19,6 +20,7 @@
   <rule id="202302" level="10" frequency="8" timeframe="120">
     <if_matched_sid>202301</if_matched_sid>
     <same_srcip />
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Postfix: brute force: 8 failed logins from $(srcip) within two minutes.</description>
     <mitre>
       <id>T1110.001</id>
@@ -29,6 +31,7 @@
   <rule id="202303" level="5">
     <if_sid>202300</if_sid>
     <match>Relay access denied</match>
+    <throttle timeframe="3600" series="smtp">srcip</throttle>
     <description>Postfix: $(srcip) may not send mail through this server.</description>
     <mitre>
       <id>T1090</id>
@@ -39,7 +42,8 @@
   <rule id="202304" level="8" frequency="8" timeframe="300">
     <if_matched_sid>202303</if_matched_sid>
     <same_srcip />
-    <description>Postfix: $(srcip) tries again and again to send mail through this server.</description>
+    <throttle timeframe="3600" series="smtp">srcip</throttle>
+    <description>Postfix: $(srcip) tries repeatedly to send mail through this server.</description>
     <mitre>
       <id>T1090</id>
     </mitre>
@@ -49,6 +53,7 @@
   <rule id="202305" level="3">
     <if_sid>202300</if_sid>
     <regex type="pcre2">^\S+: (?:milter-)?reject: </regex>
+    <throttle timeframe="3600" series="smtp">srcip</throttle>
     <description>Postfix: mail of $(srcip) was refused ($(id)).</description>
     <group>spam,</group>
   </rule>
@@ -56,7 +61,8 @@
   <rule id="202306" level="8" frequency="12" timeframe="120">
     <if_matched_sid>202305</if_matched_sid>
     <same_srcip />
-    <description>Postfix: mail of $(srcip) was refused again and again; it may look for addresses.</description>
+    <throttle timeframe="3600" series="smtp">srcip</throttle>
+    <description>Postfix: mail of $(srcip) was refused repeatedly; it may look for addresses.</description>
     <mitre>
       <id>T1589.002</id>
     </mitre>
@@ -65,16 +71,41 @@
 
   <rule id="202307" level="4">
     <if_sid>202300</if_sid>
-    <match>^too many errors after |^improper command pipelining after </match>
-    <description>Postfix: a client gave up or was cut after errors ($(srcip)).</description>
+    <regex type="pcre2">^(?:\w+: )?(?:too many errors after|improper command pipelining after|non-SMTP command from|bare .LF. received|PREGREET \d+ after|Connection (?:rate|concurrency) limit exceeded)</regex>
+    <throttle timeframe="3600" series="smtp">srcip</throttle>
+    <description>Postfix: $(srcip) broke the protocol or a limit.</description>
     <group>recon,</group>
   </rule>
 
   <rule id="202308" level="7">
     <if_sid>202300</if_sid>
     <match>^fatal: |^panic: </match>
-    <description>Postfix: it cannot go on.</description>
+    <description>Postfix: fatal error.</description>
     <group>service_availability,</group>
+  </rule>
+
+  <rule id="202309" level="3">
+    <if_sid>202300</if_sid>
+    <regex type="pcre2">^\w+: client=\S+ sasl_method=</regex>
+    <throttle timeframe="3600">srcip, dstuser</throttle>
+    <description>Postfix: $(dstuser) logged in from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="202310" level="12" timeframe="900">
+    <if_sid>202309</if_sid>
+    <if_matched_sid>202302</if_matched_sid>
+    <same_srcip />
+    <description>Postfix: $(dstuser) logged in from $(srcip) after a brute force from there.</description>
+    <mitre><id>T1078</id><id>T1110</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="202311" level="2">
+    <if_sid>202300</if_sid>
+    <regex type="pcre2">^(?:\w+: )?(?:lost connection after|timeout after|SSL_accept error) </regex>
+    <description>Postfix: the connection with $(srcip) was lost.</description>
   </rule>
 </group>
 
@@ -86,7 +117,8 @@
 
   <rule id="202341" level="3">
     <if_sid>202340</if_sid>
-    <regex type="pcre2">^(?:\w+-login: )?(?:Info: )?Login: user=</regex>
+    <regex type="pcre2">^(?:\w+-login: )?(?:Info: )?(?:Login|Logged in): user=</regex>
+    <throttle timeframe="3600">srcip, dstuser</throttle>
     <description>Dovecot: $(dstuser) logged in from $(srcip).</description>
     <mitre>
       <id>T1078</id>
@@ -96,7 +128,8 @@
 
   <rule id="202342" level="5">
     <if_sid>202340</if_sid>
-    <regex type="pcre2">^(?:\w+-login: )?(?:Info: )?(?:Disconnected|Aborted login)[^(\x3c]{0,80}\((?:auth failed|tried to use disallowed)</regex>
+    <regex type="pcre2">^(?:\w+-login: )?(?:Info: )?(?:Disconnected|Aborted login|Login aborted)[^\x3c]{0,300}\((?:auth failed|tried to use disallowed|cleartext authentication not allowed)</regex>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Dovecot: a login of $(dstuser) failed from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
@@ -107,6 +140,7 @@
   <rule id="202343" level="10" frequency="6" timeframe="180">
     <if_matched_sid>202342</if_matched_sid>
     <same_srcip />
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Dovecot: brute force: many failed logins from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
@@ -130,7 +164,8 @@
     <if_matched_sid>202342</if_matched_sid>
     <same_srcip />
     <different_user />
-    <description>Dovecot: $(srcip) tries one user after the other.</description>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Dovecot: $(srcip) tries many users (password spraying).</description>
     <mitre>
       <id>T1110.003</id>
     </mitre>
@@ -140,7 +175,16 @@
   <rule id="202346" level="7">
     <if_sid>202340</if_sid>
     <regex type="pcre2">^(?:[\w-]+(?:\([^)]{0,128}\))?: ){0,2}(?:Fatal|Panic): </regex>
-    <description>Dovecot: it cannot go on.</description>
+    <description>Dovecot: fatal error.</description>
     <group>service_availability,</group>
+  </rule>
+
+  <rule id="202347" level="5">
+    <if_sid>202340</if_sid>
+    <regex type="pcre2">^auth.*(?i:password mismatch|unknown user|pam_authenticate\(\) failed|invalid credentials)</regex>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Dovecot: the password database refused $(dstuser) from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
   </rule>
 </group>

@@ -6,9 +6,21 @@
     <description>PostgreSQL: all messages.</description>
   </rule>
 
+  <rule id="202399" level="1" accuracy="0" noalert="1">
+    <decoded_as>json</decoded_as>
+    <field name="backend_type" type="pcre2">.</field>
+    <field name="error_severity" type="pcre2">.</field>
+    <alias name="severity">error_severity</alias>
+    <alias name="srcip">remote_host</alias>
+    <description>PostgreSQL in JSON: all events.</description>
+  </rule>
+
   <rule id="202401" level="5">
-    <if_sid>202400</if_sid>
-    <regex type="pcre2">FATAL:  (?:[A-Za-z0-9]+ authentication failed for user|role "[^"]{0,64}" does not exist|role "[^"]{0,64}" is not permitted to log in)</regex>
+    <if_sid>202399, 202400</if_sid>
+    <field name="message" type="pcre2">^(?:\w+ authentication failed for user|role ".{0,68}" (?:does not exist|is not permitted to log in))</field>
+    <field name="severity" type="osmatch">^FATAL$</field>
+    <options>no_ar</options>
+    <throttle timeframe="3600" series="postgresql">dstuser</throttle>
     <description>PostgreSQL: a login of $(dstuser) failed.</description>
     <mitre>
       <id>T1110.001</id>
@@ -17,8 +29,9 @@
   </rule>
 
   <rule id="202402" level="5">
-    <if_sid>202400</if_sid>
-    <regex type="pcre2">FATAL:  (?:no pg_hba\.conf entry|pg_hba\.conf rejects connection) </regex>
+    <if_sid>202399, 202400</if_sid>
+    <field name="message" type="pcre2">^(?:no pg_hba\.conf entry|pg_hba\.conf rejects connection) </field>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>PostgreSQL: $(srcip) may not log in as $(dstuser).</description>
     <mitre>
       <id>T1078</id>
@@ -27,8 +40,9 @@
   </rule>
 
   <rule id="202403" level="10" frequency="8" timeframe="120">
-    <if_sid>202401, 202402</if_sid>
-    <if_matched_group>databases_login</if_matched_group>
+    <if_matched_sid>202401</if_matched_sid>
+    <options>no_ar</options>
+    <throttle timeframe="3600" />
     <description>PostgreSQL: brute force: many failed logins.</description>
     <mitre>
       <id>T1110.001</id>
@@ -37,35 +51,76 @@
   </rule>
 
   <rule id="202404" level="10">
-    <if_sid>202400</if_sid>
+    <if_sid>202399, 202400</if_sid>
     <field name="severity" type="pcre2">^PANIC$</field>
-    <description>PostgreSQL: it cannot go on.</description>
+    <description>PostgreSQL: fatal error.</description>
     <group>service_availability,</group>
   </rule>
 
   <rule id="202405" level="3">
-    <if_sid>202400</if_sid>
+    <if_sid>202399, 202400</if_sid>
     <match>database system is ready to accept connections|database system is shut down</match>
-    <description>PostgreSQL: the server started or ended.</description>
+    <description>PostgreSQL: the server started or stopped.</description>
     <group>service_availability,</group>
   </rule>
 
   <rule id="202406" level="7">
-    <if_sid>202400</if_sid>
-    <regex type="pcre2">LOG:  [a-z ]{0,32}process[^\r\n]{0,64} was terminated by signal</regex>
+    <if_sid>202399, 202400</if_sid>
+    <field name="message" type="pcre2">^[a-z ]{0,32}(?:process|backend).{0,64} was terminated by signal</field>
     <description>PostgreSQL: a process of the server crashed.</description>
     <group>service_availability,</group>
   </rule>
 
   <rule id="202407" level="8">
-    <if_sid>202400</if_sid>
-    <regex type="pcre2">(?i)(?:STATEMENT|LOG):  (?:statement: )?COPY [^\r\n]{0,300} (?:FROM|TO) PROGRAM </regex>
+    <if_sid>202399, 202400</if_sid>
+    <field name="message" type="pcre2">(?i)^(?:statement: )?COPY .{0,300} (?:FROM|TO) PROGRAM </field>
     <description>PostgreSQL: a program of the operating system was run from SQL.</description>
     <mitre>
       <id>T1059</id>
       <id>T1190</id>
     </mitre>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="202412" level="10" frequency="8" timeframe="120">
+    <if_matched_sid>202402</if_matched_sid>
+    <same_srcip />
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>PostgreSQL: brute force: 8 refused logins from $(srcip) within two minutes.</description>
+    <mitre><id>T1110</id></mitre>
+    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="202408" level="5">
+    <if_sid>202399, 202400</if_sid>
+    <field name="message" type="pcre2">(?i)^(?:statement|execute \S+): \s*(?:(?:create|alter|drop)\s+(?:role|user|group)|grant|revoke)\s</field>
+    <field name="severity" type="osmatch">^LOG$</field>
+    <description>PostgreSQL: a role or its rights were changed.</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="202409" level="8">
+    <if_sid>202408</if_sid>
+    <field name="message" type="pcre2">(?i)\b(?:superuser|pg_execute_server_program|pg_write_server_files)\b</field>
+    <description>PostgreSQL: a role got the rights of a superuser.</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="202410" level="4">
+    <if_sid>202399, 202400</if_sid>
+    <field name="message" type="pcre2">^(?:permission denied|must be (?:superuser|owner)) </field>
+    <throttle timeframe="3600">message</throttle>
+    <description>PostgreSQL: a statement was denied.</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="202411" level="6">
+    <if_sid>202399, 202400</if_sid>
+    <field name="message" type="pcre2">(?i)^statement: \s*(?:drop\s+database|alter\s+system)\s</field>
+    <description>PostgreSQL: a database was dropped or the server settings were changed.</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
 </group>
 
@@ -77,7 +132,8 @@
 
   <rule id="202431" level="5">
     <if_sid>202430</if_sid>
-    <match>Access denied for user '</match>
+    <regex type="pcre2">Access denied for user '|,FAILED_CONNECT,[^,]*,[^,]*,(?:1045|1698)</regex>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>MySQL: a login of $(dstuser) failed from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
@@ -88,6 +144,7 @@
   <rule id="202432" level="10" frequency="8" timeframe="120">
     <if_matched_sid>202431</if_matched_sid>
     <same_srcip />
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>MySQL: brute force: 8 failed logins from $(srcip) within two minutes.</description>
     <mitre>
       <id>T1110.001</id>
@@ -98,6 +155,7 @@
   <rule id="202433" level="4">
     <if_sid>202430</if_sid>
     <field name="severity" type="pcre2">^E?RROR$</field>
+    <throttle timeframe="3600" />
     <description>MySQL: an error.</description>
     <group>service_availability,</group>
   </rule>
@@ -105,7 +163,7 @@
   <rule id="202434" level="3">
     <if_sid>202430</if_sid>
     <match>ready for connections|Shutdown complete</match>
-    <description>MySQL: the server started or ended.</description>
+    <description>MySQL: the server started or stopped.</description>
     <group>service_availability,</group>
   </rule>
 
@@ -114,5 +172,17 @@
     <regex type="pcre2">mysqld got (?:signal|exception)|mariadbd got signal</regex>
     <description>MySQL: the server crashed.</description>
     <group>service_availability,</group>
+  </rule>
+
+  <rule id="202436" level="2">
+    <if_sid>202431</if_sid>
+    <regex type="pcre2">' to database '[^']*'\s*$</regex>
+    <description>MySQL: $(dstuser) has no rights on a database.</description>
+  </rule>
+
+  <rule id="202437" level="2">
+    <if_sid>202430</if_sid>
+    <match>Aborted connection </match>
+    <description>MySQL: a connection of $(srcip) was aborted.</description>
   </rule>
 </group>

@@ -1,4 +1,4 @@
-<!-- OpenVPN, strongSwan, and WireGuard, which speaks through the kernel. -->
+<!-- OpenVPN, strongSwan, and the kernel messages of WireGuard. -->
 
 <group name="syslog,vpn,openvpn,">
   <rule id="202500" level="1" accuracy="0" noalert="1">
@@ -19,6 +19,7 @@
   <rule id="202502" level="5">
     <if_sid>202500</if_sid>
     <match>TLS Auth Error: Auth Username/Password verification failed for peer|VERIFY ERROR: |AUTH_FAILED</match>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>OpenVPN: a login failed from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
@@ -30,6 +31,7 @@
   <rule id="202503" level="10" frequency="8" timeframe="300">
     <if_matched_sid>202502</if_matched_sid>
     <same_srcip />
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>OpenVPN: brute force: many failed logins from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
@@ -41,6 +43,7 @@
   <rule id="202504" level="3">
     <if_sid>202500</if_sid>
     <match>TLS Error: TLS handshake failed|TLS Error: TLS key negotiation failed to occur|TLS Error: cannot locate HMAC in incoming packet|tls-crypt unwrap error|TLS Error: incoming packet authentication failed</match>
+    <throttle timeframe="3600">srcip</throttle>
     <description>OpenVPN: a handshake with $(srcip) failed.</description>
     <group>recon,</group>
   </rule>
@@ -48,7 +51,8 @@
   <rule id="202505" level="7" frequency="10" timeframe="300">
     <if_matched_sid>202504</if_matched_sid>
     <same_srcip />
-    <description>OpenVPN: handshakes with $(srcip) fail again and again; it may look for a weak spot.</description>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>OpenVPN: handshakes with $(srcip) fail repeatedly; it may look for a vulnerability.</description>
     <mitre>
       <id>T1133</id>
       <id>T1046</id>
@@ -66,7 +70,7 @@
   <rule id="202531" level="3">
     <if_sid>202530</if_sid>
     <regex type="pcre2">IKE_SA \S+ established between </regex>
-    <description>strongSwan: a tunnel with $(dstuser) at $(srcip) stands.</description>
+    <description>strongSwan: a tunnel with $(dstuser) at $(srcip) is established.</description>
     <mitre>
       <id>T1133</id>
     </mitre>
@@ -86,6 +90,7 @@
 
   <rule id="202533" level="10" frequency="8" timeframe="300">
     <if_matched_sid>202532</if_matched_sid>
+    <throttle timeframe="3600" />
     <description>strongSwan: many logins failed.</description>
     <mitre>
       <id>T1110.001</id>
@@ -97,7 +102,7 @@
   <rule id="202534" level="3">
     <if_sid>202530</if_sid>
     <regex type="pcre2">no (?:IKE|peer) config found for |received proposals unacceptable|received proposals inacceptable</regex>
-    <description>strongSwan: $(srcip) asked for what is not offered.</description>
+    <description>strongSwan: $(srcip) proposed settings that the server does not accept.</description>
     <group>recon,</group>
   </rule>
 </group>
@@ -112,7 +117,7 @@
   <rule id="202551" level="5">
     <if_sid>202550</if_sid>
     <regex type="pcre2">: Invalid (?:handshake initiation|MAC of handshake|handshake response)|Packet has unallowed src IP</regex>
-    <description>WireGuard: somebody without a known key knocks.</description>
+    <description>WireGuard: a peer with an unknown key connected.</description>
     <mitre>
       <id>T1133</id>
     </mitre>

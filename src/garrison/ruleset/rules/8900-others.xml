@@ -1,15 +1,16 @@
-<!-- Asked last of all: single messages of programs without rules of their own, and words that mean trouble anywhere. -->
+<!-- Programs without rules of their own, general words for errors, and counts across products. -->
 
 <group name="syslog,errors,">
   <rule id="200829" level="1" accuracy="0" noalert="1">
     <category>syslog</category>
-    <description>What no other rule of this set knows.</description>
+    <description>All other log lines.</description>
   </rule>
 
   <rule id="200830" level="3">
     <if_sid>200829</if_sid>
     <program_name>^logrotate$</program_name>
     <match>ALERT exited abnormally</match>
+    <throttle timeframe="3600" />
     <description>logrotate: the logs could not be rotated.</description>
     <group>service_availability,</group>
   </rule>
@@ -18,7 +19,7 @@
     <if_sid>200829</if_sid>
     <program_name>^syslog$|^syslogd$|^rsyslogd$|^syslog-ng$</program_name>
     <match>restart|exiting on signal|start</match>
-    <description>syslog: the log service started or ended.</description>
+    <description>syslog: the log service started or stopped.</description>
     <mitre>
       <id>T1562.001</id>
     </mitre>
@@ -28,7 +29,8 @@
   <rule id="200832" level="3">
     <if_sid>200829</if_sid>
     <match>^syslogd </match>
-    <description>syslog: the log service started or ended.</description>
+    <throttle timeframe="3600" series="syslog" />
+    <description>syslog: the log service started or stopped.</description>
     <mitre>
       <id>T1562.001</id>
     </mitre>
@@ -45,7 +47,7 @@
     <group>authentication_success,pci_dss_10.2.2,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.6,</group>
   </rule>
 
-  <!-- The last two catch what no program's own rules know. -->
+  <!-- The last two rules match messages that no other rule knows. -->
   <rule id="200834" level="5">
     <if_sid>200829</if_sid>
     <regex type="pcre2">(?i)authentication fail(?:ed|ure)|(?:failed|invalid|bad) (?:login|password)|login (?:failed|incorrect)|couldn't authenticate user</regex>
@@ -59,6 +61,38 @@
   <rule id="200835" level="2">
     <if_sid>200829</if_sid>
     <regex type="pcre2">(?i)\b(?:error|fatal|panic|failure|failed|denied|refused|corrupt(?:ed)?|out of memory|core dumped|emergency)\b</regex>
-    <description>Something does not work.</description>
+    <description>A program reports an error.</description>
+  </rule>
+</group>
+
+<!-- These rules count the events of all products that have no such rule of their own. -->
+<group name="correlation,">
+  <rule id="204900" level="10" frequency="8" timeframe="120">
+    <if_matched_group>service_login_failed</if_matched_group>
+    <same_srcip />
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Brute force: 8 failed logins from $(srcip) within two minutes.</description>
+    <mitre><id>T1110</id></mitre>
+    <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204901" level="12" timeframe="900">
+    <if_group>service_login_accepted</if_group>
+    <if_matched_sid>204900</if_matched_sid>
+    <same_srcip />
+    <description>$(dstuser) logged in from $(srcip) after a brute force from there.</description>
+    <mitre><id>T1078</id><id>T1110</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204902" level="10" frequency="8" timeframe="45">
+    <dstport type="pcre2">.</dstport>
+    <if_matched_group>device_drop</if_matched_group>
+    <same_srcip />
+    <different_dstport />
+    <throttle timeframe="3600" series="scan">srcip</throttle>
+    <description>Firewall: $(srcip) scans ports.</description>
+    <mitre><id>T1046</id></mitre>
+    <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 </group>

@@ -1,0 +1,75 @@
+r"""The formats of network devices as pairs of name and value. Pure; the time is linear in the length.
+
+    date=2026-11-25 user="ana b" srcip=203.0.113.9                       name=value: FortiGate, logfmt
+    [action:"Drop"; src:"203.0.113.9"]      time=1|action=Drop|          Check Point Log Exporter
+    CEF:0|Vendor|Product|1.0|100|Name|5|src=203.0.113.9 msg=a b\=c       ArcSight CEF
+    LEEF:2.0|Vendor|Product|1.0|100|^|src=203.0.113.9^usrName=ana        QRadar LEEF 1.0 and 2.0
+
+Each parser reads from left to right, so text inside a quoted or escaped value never becomes a field.
+Source: "Implementing ArcSight Common Event Format"; IBM's "LEEF event components"; Check Point sk122323.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+FieldPair = tuple[bytes, bytes]
+
+_QUOTED = rb'"((?:[^"\\]++|\\.)*+)"?'
+_PAIR = re.compile(rb"(?<![\w.-])([\w.-]++)(?:[=:]" + _QUOTED + rb"|=([^\s,]*+))", re.DOTALL)
+_FIRST_OF_BARS = re.compile(rb"\w++=\w*+\|")
+_PAIR_WITH_BAR = re.compile(rb"(?:^|\|)([\w.-]++)=((?:[^|\\]++|\\.)*+)", re.DOTALL)
+_CELL = rb"((?:[^|\\]++|\\.)*+)\|"
+_CEF = re.compile(rb"CEF: ?\d\|" + _CELL * 6, re.DOTALL)
+_CEF_NAME = re.compile(rb"(?:^| )([\w.\[\]-]++)=")
+_LEEF = re.compile(rb"LEEF: ?[12]\.0\|" + _CELL * 4 + rb"(?:(?:0?x([0-9A-Fa-f]{2})|(\W?))\|)?", re.DOTALL)
+_HEADER_NAMES = (
+    b"device.vendor",
+    b"device.product",
+    b"device.version",
+    b"event.code",
+    b"event.name",
+    b"event.severity",
+)
+_ESCAPED = re.compile(rb'\\([\\|="\]])')
+
+
+def named_values(text: bytes) -> Iterator[FieldPair]:
+    """Yield the pairs `name=value`, `name="value"` and `name:"value"`; other text is skipped."""
+    if _FIRST_OF_BARS.match(text):
+        for found in _PAIR_WITH_BAR.finditer(text):
+            yield found[1], _unescaped(found[2])
+        return
+    for found in _PAIR.finditer(text):
+        yield found[1], _unescaped(found[2]) if found[2] else found[3] or b""
+
+
+def event_format_values(text: bytes) -> list[FieldPair] | None:
+    """Return the header cells and the attributes of a CEF or LEEF event; None if the header is incomplete."""
+    if header := _CEF.match(text):
+        cells, attributes = header.groups(), _cef_attributes(text[header.end() :])
+    elif header := _LEEF.match(text):
+        delimiter = bytes([int(header[5], 16)]) if header[5] else header[6]
+        cells, attributes = header.groups()[:4], _leef_attributes(text[header.end() :], delimiter)
+    else:
+        return None
+    return [(_HEADER_NAMES[place], _unescaped(cell)) for place, cell in enumerate(cells)] + attributes
+
+
+def _cef_attributes(text: bytes) -> list[FieldPair]:
+    pieces = _CEF_NAME.split(text)
+    return [(pieces[at], _unescaped(pieces[at + 1].rstrip())) for at in range(1, len(pieces), 2)]
+
+
+def _leef_attributes(text: bytes, delimiter: bytes | None) -> list[FieldPair]:
+    """The standard delimiter is a tab. rsyslog writes it as `#011`, and some senders use bars or blanks."""
+    for each in (delimiter, b"\t", b"#011", b"|"):
+        if each and each in text.rstrip():
+            pairs = [piece.partition(b"=") for piece in text.split(each)]
+            return [(name.strip(), value.rstrip()) for name, _, value in pairs]
+    return _cef_attributes(text)
+
+
+def _unescaped(value: bytes) -> bytes:
+    return _ESCAPED.sub(rb"\1", value) if b"\\" in value else value

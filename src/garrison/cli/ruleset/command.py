@@ -1,0 +1,170 @@
+"""`garrison rules new` makes a decoder, a rule and a test from sample lines; `garrison rules test` runs such tests."""
+
+from __future__ import annotations
+
+import argparse
+import re
+import sys
+from collections.abc import Mapping
+from dataclasses import replace
+from itertools import count
+from pathlib import Path
+
+import msgspec
+
+from garrison.analysis.compile import compile_program
+from garrison.analysis.explain import header_lines
+from garrison.analysis.source import Source, SourceFile
+from garrison.cli.rehearsal.rehearse import rehearse_files
+from garrison.cli.ruleset.cases import case_faults, judge_logs, read_case
+from garrison.cli.ruleset.check_rules import installed_source
+from garrison.cli.ruleset.proposal import RuleProposal, UnusableSamples, propose
+from garrison.cluster.control.client import find_home
+from garrison.ground.errors import ConfigError, RuleError, StoreError
+from garrison.ground.log import printable
+
+FIRST_OWN_ID = 100_000
+MAX_SAMPLES = 200
+"""Sample lines. Halved: rare variants are missed; doubled: the comparison takes twice as long."""
+MAX_SAMPLE_BYTES = 8_192
+"""One sample line. Halved: cloud events are refused; doubled: the comparison takes four times as long."""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the options of `garrison rules`."""
+    kinds = parser.add_subparsers(dest="kind", required=True, metavar="COMMAND")
+    new = kinds.add_parser(
+        "new", help="make a decoder, a rule and a test from sample lines, and rehearse them"
+    )
+    new.add_argument("name", metavar="NAME", help="name of the decoder and the files, such as shop-login")
+    new.add_argument("samples", metavar="FILE", type=Path, help="sample lines of one kind of message")
+    new.add_argument("--out", metavar="DIR", type=Path, help="folder for the new files (default: NAME)")
+    new.add_argument(
+        "--level", type=int, choices=range(17), metavar="0..16", default=5, help="level (default: 5)"
+    )
+    new.add_argument("--id", type=int, help=f"rule id (default: the first free one from {FIRST_OWN_ID})")
+    new.add_argument("--since", default="7d", help="period of the rehearsal (default: %(default)s)")
+    test = kinds.add_parser("test", help="run test cases against the ruleset")
+    test.add_argument(
+        "path",
+        metavar="PATH",
+        type=Path,
+        help="a file of cases, or a folder with tests/, rules/ and decoders/",
+    )
+    for each in (new, test):
+        each.add_argument(
+            "--home", help="home folder (default: GARRISON_HOME, else the starter ruleset is used)"
+        )
+
+
+def run(options: argparse.Namespace) -> int:
+    """Return 0 on success, 1 if a test case fails, 2 for wrong input."""
+    try:
+        return _new(options) if options.kind == "new" else _test(options)
+    except (RuleError, ConfigError) as error:
+        print("\n".join(map(str, error.faults)), file=sys.stderr)
+    except (UnusableSamples, StoreError, OSError) as error:
+        print(f"ERROR: {error}", file=sys.stderr)
+    return 2
+
+
+def _source(options: argparse.Namespace, folder: Path) -> Source:
+    """Return the installed ruleset with the rules and decoders of `folder`."""
+    home = find_home(options.home)
+    if options.home and not (home / "etc/ossec.conf").is_file():
+        raise StoreError(str(home), "is no home folder: etc/ossec.conf is missing")
+    paths = (*folder.glob("decoders/*.xml"), *folder.glob("rules/*.xml"))
+    return _extended(installed_source(home), {str(path): path.read_bytes() for path in paths})
+
+
+def _extended(source: Source, files: Mapping[str, bytes]) -> Source:
+    """Return `source` with these files in loading order. A file replaces those with the same name."""
+
+    def merged(kind: str, present: tuple[SourceFile, ...]) -> tuple[SourceFile, ...]:
+        new = [
+            SourceFile(path=path, text=text) for path, text in files.items() if Path(path).parent.name == kind
+        ]
+        names = {Path(file.path).name for file in new}
+        kept = [file for file in present if Path(file.path).name not in names]
+        return tuple(sorted(kept + new, key=lambda file: Path(file.path).name))
+
+    return replace(source, decoders=merged("decoders", source.decoders), rules=merged("rules", source.rules))
+
+
+def _new(options: argparse.Namespace) -> int:
+    if not re.fullmatch(r"[a-z][a-z0-9_-]{0,63}", options.name):
+        raise UnusableSamples("NAME must begin with a letter, and have only a-z, 0-9, - and _")
+    folder = options.out or Path(options.name)
+    proposal = _tested_proposal(options, _source(options, folder))
+    for name in proposal.files:
+        if (folder / name).exists():
+            raise StoreError(str(folder / name), "exists already; choose another name")
+    ruleset = {name: text for name, text in proposal.files.items() if name.endswith(".xml")}
+    for name, text in proposal.files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(text)
+        print(
+            f"\nWrote {folder / name}\n" + printable(ruleset.get(name, b"").decode(), None, keeps="\n"),
+            end="",
+        )
+    print(f"All samples pass. After an edit, run: garrison rules test {folder}\n", flush=True)
+    files = {f"etc/{name}": text for name, text in ruleset.items()}
+    if rehearse_files(find_home(options.home), files, since=options.since):
+        print(f"The effect on the history is not known. Try again with: garrison rehearse --rules {folder}")
+    return 0
+
+
+def _tested_proposal(options: argparse.Namespace, source: Source) -> RuleProposal:
+    lines, program = _read_samples(options.samples), compile_program(source)
+    taken = {rule.info.id for rule in program.rules}
+    names = {Path(file.path).stem for file in (*source.decoders, *source.rules)}
+    if options.name in names or options.name.encode() in program.decoder_names:
+        raise UnusableSamples(f"a file or a decoder has the name {options.name} already; choose another name")
+    if options.id in taken:
+        raise UnusableSamples(f"rule {options.id} exists already; leave out --id to get a free one")
+    print("\n".join(["First sample:", *header_lines(judge_logs(program, lines[:1])[0].event)]))
+    rule_id = options.id or next(number for number in count(FIRST_OWN_ID) if number not in taken)
+    proposal = propose(program, lines, name=options.name, rule_id=rule_id, level=options.level)
+    extended = compile_program(_extended(source, proposal.files))
+    for number, case in enumerate(proposal.cases, 1):
+        if faults := case_faults(extended, case):
+            raise UnusableSamples(f"sample {number} fails with the proposed rule: {'; '.join(faults)}")
+    return proposal
+
+
+def _read_samples(path: Path) -> list[str]:
+    lines = []
+    with path.open("rb") as file:
+        for number, line in enumerate(iter(lambda: file.readline(MAX_SAMPLE_BYTES + 1), b""), 1):
+            if len(line) > MAX_SAMPLE_BYTES or number > MAX_SAMPLES:
+                raise StoreError(
+                    f"{path}:{number}", f"give at most {MAX_SAMPLES} lines of {MAX_SAMPLE_BYTES} bytes"
+                )
+            try:
+                lines.append(line.decode().rstrip())
+            except UnicodeDecodeError as error:
+                raise StoreError(f"{path}:{number}", "is not UTF-8 text") from error
+    if not any(lines):
+        raise StoreError(str(path), "has no lines")
+    return [line for line in lines if line]
+
+
+def _test(options: argparse.Namespace) -> int:
+    program = compile_program(_source(options, options.path))
+    total = failed = 0
+    for path in sorted(options.path.glob("tests/*.jsonl")) if options.path.is_dir() else [options.path]:
+        for number, line in enumerate(path.read_bytes().splitlines(), 1):
+            if not line.strip():
+                continue
+            try:
+                case = read_case(msgspec.json.decode(line))
+            except (ValueError, RecursionError) as error:
+                raise StoreError(f"{path}:{number}", f"invalid case: {error}") from error
+            total += 1
+            if faults := case_faults(program, case):
+                failed += 1
+                print(printable(f"{path}:{number}: {'; '.join(faults)}", None))
+    if not total:
+        raise StoreError(str(options.path), "has no test cases")
+    print(f"{total - failed} of {total} cases pass")
+    return 1 if failed else 0

@@ -1,0 +1,134 @@
+"""Proposes a decoder, a rule and test cases for sample lines. Pure.
+
+Lines that already have a decoder get only a rule, because the first matching decoder always wins.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+import msgspec
+
+from garrison.analysis.event import Event, Verdict
+from garrison.analysis.explain import header_lines
+from garrison.analysis.program import Program
+from garrison.analysis.rules.options import RESERVED_FIELDS
+from garrison.cli.ruleset.cases import RuleCase, judge_logs
+from garrison.cli.ruleset.line_template import LineTemplate, escaped, find_template
+from garrison.ground.errors import GarrisonError
+
+MAX_FIELD_CONDITIONS = 8
+"""Conditions of a rule for JSON. Halved: the deciding field may be missing; doubled: more for the author to delete."""
+
+
+class UnusableSamples(GarrisonError):
+    """No rule follows from the sample lines; the message says why."""
+
+
+@dataclass(frozen=True, slots=True)
+class RuleProposal:
+    """The new files by their paths in a ruleset folder, and the cases in the test file."""
+
+    files: dict[str, bytes]
+    cases: list[RuleCase]
+
+
+def propose(program: Program, lines: list[str], *, name: str, rule_id: int, level: int) -> RuleProposal:
+    """Return files that extend `program` by one rule for `lines`. Raises `UnusableSamples`."""
+    verdicts = [judge_logs(program, [line])[0] for line in lines]
+    events = [verdict.event for verdict in verdicts]
+    _check_one_kind(events)
+    files: dict[str, bytes] = {}
+    fields: dict[str, list[str]] = {}
+    if events[0].decoder is None:
+        template = _template(events)
+        fields, description = template.fields, template.description
+        files[f"decoders/{name}.xml"] = _decoder_text(name, events, template)
+        conditions = [f"<decoded_as>{name}</decoded_as>"]
+    elif events[0].log.lstrip().startswith(b"{"):
+        conditions, description = _placement(verdicts) + _equal_fields(events), "matching event"
+    else:
+        template = _template(events)
+        conditions = [*_placement(verdicts), f'<regex type="pcre2">{template.pattern}</regex>']
+        description = re.sub(r"\$\(\w+\)", "...", template.description)
+    body = "".join(
+        f"    {line}\n" for line in (*conditions, f"<description>{name}: {description}</description>")
+    )
+    rule = (
+        f'<group name="local,{name},">\n  <rule id="{rule_id}" level="{level}">\n{body}  </rule>\n</group>\n'
+    )
+    files[f"rules/{name}.xml"] = rule.encode()
+    cases = [
+        RuleCase(
+            log=line,
+            expected_alert=level >= max(1, program.log_alert_level),
+            expected_rule=rule_id,
+            expected_fields={field: values[place] for field, values in fields.items()},
+        )
+        for place, line in enumerate(lines)
+    ]
+    files[f"tests/{name}.jsonl"] = msgspec.json.Encoder().encode_lines(cases)
+    return RuleProposal(files, cases)
+
+
+def _text(value: bytes) -> str:
+    return value.decode("utf-8", "replace")
+
+
+def _check_one_kind(events: list[Event]) -> None:
+    kinds = [(event.program_name is None, event.decoder and event.decoder.name) for event in events]
+    for place, kind in enumerate(kinds):
+        if kind != kinds[0]:
+            found = f"samples 1 and {place + 1} differ in their header or decoder; give lines of one kind"
+            raise UnusableSamples("\n".join([found, *header_lines(events[0]), *header_lines(events[place])]))
+
+
+def _template(events: list[Event]) -> LineTemplate:
+    template = find_template([_text(event.log) for event in events])
+    if template is None:
+        raise UnusableSamples("the lines share no word; give lines of one kind of message")
+    return template
+
+
+def _decoder_text(name: str, events: list[Event], template: LineTemplate) -> bytes:
+    """The prematch is the whole pattern, so that other messages of the program stay free for later decoders."""
+    programs = sorted({_text(event.program_name) for event in events if event.program_name is not None})
+    lines = [f'<prematch type="pcre2">{template.pattern}</prematch>']
+    if programs:
+        names = "|".join(f"^{escaped(program)}$" for program in programs)
+        lines.insert(0, f'<program_name type="pcre2">{names}</program_name>')
+    if template.fields:
+        lines += [
+            f'<regex type="pcre2">{template.pattern}</regex>',
+            f"<order>{', '.join(template.fields)}</order>",
+        ]
+    return (f'<decoder name="{name}">\n' + "".join(f"  {line}\n" for line in lines) + "</decoder>\n").encode()
+
+
+def _placement(verdicts: list[Verdict]) -> list[str]:
+    """Place the rule below the rules that answer today, so that it wins at any level; else below the root."""
+    event = verdicts[0].event
+    assert event.decoder is not None
+    parents = [verdict.rule.id for verdict in verdicts if verdict.rule is not None]
+    if len(parents) == len(verdicts):
+        return [f"<if_sid>{', '.join(map(str, sorted(set(parents))))}</if_sid>"]
+    return [f"<category>{event.category}</category>", f"<decoded_as>{_text(event.decoder.name)}</decoded_as>"]
+
+
+def _equal_fields(events: list[Event]) -> list[str]:
+    """Return conditions for the fields that have the same text in all events. Times and numbers are left out."""
+    found = []
+    for word in ("action", "status"):
+        value = events[0].static.get(word)
+        if value and all(event.static.get(word) == value for event in events):
+            found.append(f'<{word} type="pcre2">^{escaped(_text(value))}$</{word}>')
+    for name, value in events[0].dynamic:
+        is_usable = (
+            value[:1].isalpha() and re.fullmatch(rb"[\w.@-]+", name) and name.lower() not in RESERVED_FIELDS
+        )
+        if is_usable and all(event.by_name.get(name.lower()) == value for event in events):
+            found.append(f'<field name="{_text(name)}" type="pcre2">^{escaped(_text(value))}$</field>')
+    if not found:
+        raise UnusableSamples("the lines share no text field; give lines of one kind of event")
+    return found[:MAX_FIELD_CONDITIONS]

@@ -1,0 +1,103 @@
+<!--
+  Name servers, file servers, Squid and fail2ban:
+    named[9]: client @0x7f00 203.0.113.9#4000 (example.org): query (cache) 'example.org/A/IN' denied
+    unbound[9]: [9:0] info: validation failure example.org. A IN: signature expired from 192.0.2.53
+-->
+<!-- Test lines: recorded from BIND 9.20.30, Samba 4.22.11, vsftpd 3.0.5, Squid 6.13 and fail2ban 1.1.0. -->
+
+<decoder name="named">
+  <program_name type="pcre2">^named$</program_name>
+</decoder>
+
+<!-- BIND's own log files. -->
+<decoder name="named">
+  <prematch type="pcre2">^\d\d-[A-Z][a-z]{2}-\d{4} [\d:.]+ (?:[a-z-]+: ){0,2}(?:client|zone) </prematch>
+</decoder>
+
+<decoder name="our-named-client">
+  <parent>named</parent>
+  <prematch type="pcre2">^(?:\d\d-[A-Z][a-z]{2}-\d{4} [\d:.]+ )?(?:[a-z-]+: ){0,2}client (?:@0x[0-9a-f]+ )?[0-9a-fA-F.:]+#\d+</prematch>
+  <regex type="pcre2">^(?:\d\d-[A-Z][a-z]{2}-\d{4} [\d:.]+ )?(?:[a-z-]+: ){0,2}client (?:@0x[0-9a-f]+ )?([0-9a-fA-F.:]+)#(\d+)</regex>
+  <order>srcip, srcport</order>
+</decoder>
+
+<decoder name="our-named-client">
+  <parent>named</parent>
+  <regex type="pcre2"> '([^'/]{1,255})/[A-Z0-9]+(?:/[A-Z]+)?' denied</regex>
+  <order>url</order>
+</decoder>
+
+<decoder name="unbound">
+  <program_name type="pcre2">^unbound$</program_name>
+</decoder>
+
+<decoder name="our-unbound-line">
+  <parent>unbound</parent>
+  <regex type="pcre2">^\[\d+:[0-9a-f]+\] ([a-z]+): </regex>
+  <order>severity</order>
+</decoder>
+
+<!-- Samba with `auth_audit:3`. 8100-json.xml reads `auth_json_audit:3`. -->
+<decoder name="samba">
+  <prematch type="pcre2">^\s*Auth: \[</prematch>
+</decoder>
+
+<decoder name="samba">
+  <program_name type="pcre2">^</program_name>
+  <prematch type="pcre2">^\s*Auth: \[</prematch>
+</decoder>
+
+<decoder name="our-samba-auth">
+  <parent>samba</parent>
+  <regex type="pcre2">^\s*Auth: \[[^\]]*\] user \[[^\]]*\]\\+\[(.*?)\] at \[[^\]]*\] with \[[^\]]*\] status \[(\w+)\] workstation \[.*?\] remote host \[(?:ipv[46]:([0-9a-fA-F.:]*[0-9a-fA-F]):(\d+))?</regex>
+  <order>dstuser, status, srcip, srcport</order>
+</decoder>
+
+<!-- vsftpd, through syslog or in its own file:  [pid 563] [ana] FAIL LOGIN: Client "203.0.113.9" -->
+<decoder name="vsftpd">
+  <program_name type="pcre2">^vsftpd$</program_name>
+</decoder>
+
+<decoder name="vsftpd">
+  <prematch type="pcre2">^(?:\w{3} \w{3} [ \d]\d [\d:]{8} \d{4} )?\[pid \d+\] .{0,200}: Client "</prematch>
+</decoder>
+
+<decoder name="our-vsftpd-failed">
+  <parent>vsftpd</parent>
+  <prematch type="pcre2">\] FAIL LOGIN: Client "[^"]*"\s*$</prematch>
+  <regex type="pcre2">^(?:[^\[]*\[pid \d+\] )?\[(.*)\] (FAIL) (LOGIN): Client "(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])"\s*$</regex>
+  <order>dstuser, status, action, srcip</order>
+</decoder>
+
+<decoder name="our-vsftpd-line">
+  <parent>vsftpd</parent>
+  <regex type="pcre2">^(?:[^\[]*\[pid \d+\] )?(?:\[([^\]]*)\] )?(?:(OK|FAIL) )?([A-Z]+): Client "(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])"(?:, "([^"]*)")?</regex>
+  <order>dstuser, status, action, srcip, file</order>
+</decoder>
+
+<!-- Squid's access log in its native format. -->
+<decoder name="squid">
+  <prematch type="pcre2">^(?:\d{10}\.\d{3})? *\d+ [0-9a-fA-F.:]*[0-9a-fA-F] (?:TCP_|UDP_|NONE|TAG_)\w*/\d{3} </prematch>
+</decoder>
+
+<decoder name="squid">
+  <program_name type="pcre2">^</program_name>
+  <prematch type="pcre2">^(?:\d{10}\.\d{3})? *\d+ [0-9a-fA-F.:]*[0-9a-fA-F] (?:TCP_|UDP_|NONE|TAG_)\w*/\d{3} </prematch>
+</decoder>
+
+<decoder name="our-squid-request">
+  <parent>squid</parent>
+  <regex type="pcre2">^(?:\d{10}\.\d{3})? *\d+ ([0-9a-fA-F.:]*[0-9a-fA-F]) ((?:TCP|UDP|NONE|TAG)\w*)/(\d{3}) \d+ (\S+) (\S+) (?:-|(\S+))</regex>
+  <order>srcip, action, id, protocol, url, srcuser</order>
+</decoder>
+
+<!-- fail2ban:  fail2ban.actions [17]: NOTICE  [sshd] Ban 203.0.113.9 -->
+<decoder name="fail2ban">
+  <program_name type="pcre2">^fail2ban</program_name>
+</decoder>
+
+<decoder name="our-fail2ban-action">
+  <parent>fail2ban</parent>
+  <regex type="pcre2">\[([\w.-]+)\] ((?:Restore |Increase )?Ban|Unban|Found|Ignore) ([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
+  <order>jail, action, srcip</order>
+</decoder>

@@ -1,0 +1,299 @@
+<!-- Firewalls, routers and hypervisors. Most formats have two roots, because a relay may add a program name. -->
+<!--
+  Test lines: written for FortiOS 7, PAN-OS 10 and 11, Check Point R81, ASA 9, FTD 7, RouterOS 7, pfSense 2.8,
+  OPNsense 25, UniFi Network 9, vSphere 8 and Suricata 7. No real device was available.
+-->
+
+<!-- CEF and LEEF of any product. -->
+<decoder name="cef">
+  <prematch type="pcre2">^(?:CEF|LEEF): ?\d[\d.]*\|</prematch>
+</decoder>
+
+<decoder name="cef">
+  <program_name type="pcre2">^</program_name>
+  <prematch type="pcre2">^(?:CEF|LEEF): ?\d[\d.]*\|</prematch>
+</decoder>
+
+<!-- RouterOS may name the user and the address only in its message. -->
+<decoder name="our-cef-fields">
+  <parent>cef</parent>
+  <plugin_decoder>CEF_Decoder</plugin_decoder>
+</decoder>
+
+<decoder name="our-cef-fields">
+  <parent>cef</parent>
+  <regex type="pcre2">^CEF: ?\d\|MikroTik\|.*?[ |]msg=(?:login failure for )?user (.*?)(?: logged (?:in|out))? from ([0-9a-fA-F.:]*[0-9a-fA-F]) via [\w-]+\s*$</regex>
+  <order>dstuser, srcip</order>
+</decoder>
+
+<!-- FortiGate:  date=2026-11-25 time=10:00:00 devname="gate" logid="0100032002" type="event" ... -->
+<decoder name="fortigate">
+  <prematch type="pcre2">^(?:date|logver|devname|time|eventtime)=.{0,400}?\blogid="?\d</prematch>
+  <plugin_decoder>KeyValue_Decoder</plugin_decoder>
+</decoder>
+
+<decoder name="fortigate">
+  <program_name type="pcre2">^</program_name>
+  <prematch type="pcre2">^(?:date|logver|devname|time|eventtime)=.{0,400}?\blogid="?\d</prematch>
+  <plugin_decoder>KeyValue_Decoder</plugin_decoder>
+</decoder>
+
+<!-- PAN-OS: values separated by commas, in the order of the "Syslog Field Descriptions". -->
+<decoder name="panos">
+  <prematch type="pcre2">^\d*,\d{4}[/-]\d\d[/-]\d\d[ T][^,]+,[^,]*,[A-Z-]{4,16},</prematch>
+</decoder>
+
+<decoder name="panos">
+  <program_name type="pcre2">^</program_name>
+  <prematch type="pcre2">^\d*,\d{4}[/-]\d\d[/-]\d\d[ T][^,]+,[^,]*,[A-Z-]{4,16},</prematch>
+</decoder>
+
+<decoder name="our-panos-session">
+  <parent>panos</parent>
+  <prematch type="pcre2">^(?:[^,]*,){3}(?:TRAFFIC|THREAT),</prematch>
+  <regex type="pcre2">^(?:[^,]*,){3}([^,]*),([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){2}([^,]*),([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){2}([^,]*),([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){11}([^,]*),([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){3}([^,]*),([^,]*)</regex>
+  <order>type, subtype, srcip, dstip, rule, srcuser, srcport, dstport, protocol, action</order>
+</decoder>
+
+<decoder name="our-panos-session">
+  <parent>panos</parent>
+  <regex type="pcre2">^(?:[^,]*,){3}THREAT,(?:(?:"(?:[^"]|"")*+"|[^,]*+),){27}(?|"((?:[^"]|"")*+)"|([^,]*+)),(?|"((?:[^"]|"")*+)"|([^,]*+)),(?:"(?:[^"]|"")*+"|[^,]*+),(\w*)</regex>
+  <order>url, signature, severity</order>
+</decoder>
+
+<decoder name="our-panos-system">
+  <parent>panos</parent>
+  <prematch type="pcre2">^(?:[^,]*,){3}SYSTEM,</prematch>
+  <regex type="pcre2">^(?:[^,]*,){3}([^,]*),([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){3}([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){4}([^,]*),(?|"((?:[^"]|"")*+)"|([^,]*+))</regex>
+  <order>type, subtype, id, severity, message</order>
+</decoder>
+
+<decoder name="our-panos-system">
+  <parent>panos</parent>
+  <regex type="pcre2">(?:for user '|[,\"]User )([^' ]+)</regex>
+  <order>dstuser</order>
+</decoder>
+
+<decoder name="our-panos-system">
+  <parent>panos</parent>
+  <regex type="pcre2">^.*(?:[Ff]rom: |logged in via \w+ from )([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
+  <order>srcip</order>
+</decoder>
+
+<decoder name="our-panos-config">
+  <parent>panos</parent>
+  <prematch type="pcre2">^(?:[^,]*,){3}CONFIG,</prematch>
+  <regex type="pcre2">^(?:[^,]*,){3}([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){3}([^,]*),(?:"(?:[^"]|"")*+"|[^,]*+),([^,]*),([^,]*),(?:"(?:[^"]|"")*+"|[^,]*+),([^,]*),(?|"((?:[^"]|"")*+)"|([^,]*+))</regex>
+  <order>type, srcip, action, srcuser, status, path</order>
+</decoder>
+
+<decoder name="our-panos-vpn">
+  <parent>panos</parent>
+  <prematch type="pcre2">^(?:[^,]*,){3}GLOBALPROTECT,</prematch>
+  <regex type="pcre2">^(?:[^,]*,){3}([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){4}([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){3}(?|"((?:[^"]|"")*+)"|([^,]*+)),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){2}([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){12}(\w*)</regex>
+  <order>type, id, dstuser, srcip, status</order>
+</decoder>
+
+<!--
+  Check Point Log Exporter, in the formats syslog and splunk. The first has its fields in place of structured data.
+-->
+<decoder name="checkpoint">
+  <prematch type="pcre2">^(?:\x3c\d+>)?(?:1 )?(?:\S+ ){0,2}CheckPoint \d+ - \[|^time=\d+\|hostname=</prematch>
+  <plugin_decoder>KeyValue_Decoder</plugin_decoder>
+</decoder>
+
+<decoder name="checkpoint">
+  <program_name type="pcre2">^CheckPoint$</program_name>
+  <plugin_decoder>KeyValue_Decoder</plugin_decoder>
+</decoder>
+
+<!-- Cisco ASA and FTD:  %ASA-4-106023: Deny tcp src outside:203.0.113.9/4001 dst inside:192.0.2.1/22 ... -->
+<decoder name="cisco-firewall">
+  <prematch type="pcre2">^%(?:ASA|FTD|NGIPS)-(?:[a-z]+-)?\d-\d{6}</prematch>
+</decoder>
+
+<decoder name="cisco-firewall">
+  <program_name type="pcre2">^</program_name>
+  <prematch type="pcre2">^%(?:ASA|FTD|NGIPS)-(?:[a-z]+-)?\d-\d{6}</prematch>
+</decoder>
+
+<decoder name="our-cisco-firewall-event">
+  <parent>cisco-firewall</parent>
+  <prematch type="pcre2">^\S+-4300\d\d</prematch>
+  <regex type="pcre2">^%\w+-(?:[a-z]+-)?(\d)-(\d{6}):? *(.{0,200})</regex>
+  <order>severity, id, message</order>
+</decoder>
+
+<decoder name="our-cisco-firewall-event">
+  <parent>cisco-firewall</parent>
+  <regex type="pcre2">SrcIP: ([0-9a-fA-F.:]*[0-9a-fA-F]), DstIP: ([0-9a-fA-F.:]*[0-9a-fA-F])(?:, SrcPort: (\d+), DstPort: (\d+))?</regex>
+  <order>srcip, dstip, srcport, dstport</order>
+</decoder>
+
+<decoder name="our-cisco-firewall-event">
+  <parent>cisco-firewall</parent>
+  <regex type="pcre2">(?:AccessControlRuleAction|InlineResult|FileAction): ([^,]+)</regex>
+  <order>action</order>
+</decoder>
+
+<decoder name="our-cisco-firewall-event">
+  <parent>cisco-firewall</parent>
+  <regex type="pcre2">, (?:Message|ThreatName): ([^,]+)</regex>
+  <order>signature</order>
+</decoder>
+
+<decoder name="our-cisco-firewall-line">
+  <parent>cisco-firewall</parent>
+  <regex type="pcre2">^%\w+-(?:[a-z]+-)?(\d)-(\d{6}):? *(.{0,200})</regex>
+  <order>severity, id, message</order>
+</decoder>
+
+<decoder name="our-cisco-firewall-line">
+  <parent>cisco-firewall</parent>
+  <regex type="pcre2">(?:\b(?:src|from|for|IP|address:)|denied \w+|permitted \w+) (?:= |\x3c)?(?:[\w-]+[:/])??(\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}:[0-9a-f]{0,4}:[0-9a-f:]+)(?:[/(](\d+))?</regex>
+  <order>srcip, srcport</order>
+</decoder>
+
+<decoder name="our-cisco-firewall-line">
+  <parent>cisco-firewall</parent>
+  <regex type="pcre2">(?: dst| to| ->) (?:[\w-]+[:/])??(\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}:[0-9a-f]{0,4}:[0-9a-f:]+)(?:[/(](\w+))?</regex>
+  <order>dstip, dstport</order>
+</decoder>
+
+<decoder name="our-cisco-firewall-line">
+  <parent>cisco-firewall</parent>
+  <regex type="pcre2">^.*: user IP = ([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
+  <order>srcip</order>
+</decoder>
+
+<decoder name="our-cisco-firewall-line">
+  <parent>cisco-firewall</parent>
+  <regex type="pcre2">\b(?:[Uu]ser(?:name)? (?:= |['"\x3c])|Uname: )([^\s'",>]+)</regex>
+  <order>dstuser</order>
+</decoder>
+
+<!--
+  MikroTik RouterOS, with or without topics:  system,error,critical login failure for user ana from ... via ssh
+-->
+<decoder name="mikrotik">
+  <prematch type="pcre2">^(?:[a-z0-9-]+,(?:[a-z0-9-]+,)*(?:info|warning|error|critical|account)\b|login failure for user .* via [\w-]+\s*$|user \S+ logged (?:in|out) from \S+ via |(?:[\w !:-]{1,64}: )?in:\S.{0,64} out:)</prematch>
+</decoder>
+
+<decoder name="mikrotik">
+  <program_name type="pcre2">^</program_name>
+  <prematch type="pcre2">^(?:[a-z0-9-]+,(?:[a-z0-9-]+,)*(?:info|warning|error|critical|account)\b|login failure for user .* via [\w-]+\s*$|user \S+ logged (?:in|out) from \S+ via |(?:[\w !:-]{1,64}: )?in:\S.{0,64} out:)</prematch>
+</decoder>
+
+<decoder name="our-mikrotik-packet">
+  <parent>mikrotik</parent>
+  <prematch type="pcre2">\bin:\S.{0,64} out:.{0,200} proto </prematch>
+  <regex type="pcre2">^.{0,400}? proto (\w+)(?: \([^)]*\))?, (?|\[([0-9a-fA-F.:]*[0-9a-fA-F])\]|([\d.]+))(?::(\d+))?->(?|\[([0-9a-fA-F.:]*[0-9a-fA-F])\]|([\d.]+))(?::(\d+))?</regex>
+  <order>protocol, srcip, srcport, dstip, dstport</order>
+</decoder>
+
+<decoder name="our-mikrotik-line">
+  <parent>mikrotik</parent>
+  <regex type="pcre2">^.{0,80}?user (.*?)(?: logged (?:in|out))? from ([0-9a-fA-F.:]*[0-9a-fA-F]) via ([\w-]+)\s*$</regex>
+  <order>dstuser, srcip, method</order>
+</decoder>
+
+<decoder name="our-mikrotik-line">
+  <parent>mikrotik</parent>
+  <regex type="pcre2"> (?:added|changed|removed|moved) by (?:\S*?:)?([\w.-]+)(?:@([0-9a-fA-F.:]*[0-9a-fA-F])|\s|$)</regex>
+  <order>srcuser, srcip</order>
+</decoder>
+
+<!-- pfSense and OPNsense. The packet rules of 8150-kernel.xml judge filterlog. -->
+<decoder name="filterlog">
+  <program_name type="pcre2">^filterlog$</program_name>
+  <type>firewall</type>
+</decoder>
+
+<decoder name="our-filterlog-packet">
+  <parent>filterlog</parent>
+  <regex type="pcre2">^(?:[^,]*,){4}([^,]*),[^,]*,([^,]*),([^,]*),(?|4,(?:[^,]*,){7}([^,]*),|6,(?:[^,]*,){3}([^,]*),[^,]*,)\d+,([0-9a-fA-F.:]*[0-9a-fA-F]),([0-9a-fA-F.:]*[0-9a-fA-F])(?:,(\d+),(\d+))?</regex>
+  <order>interface, action, direction, protocol, srcip, dstip, srcport, dstport</order>
+</decoder>
+
+<decoder name="pfsense">
+  <program_name type="pcre2">^(?:php(?:-fpm|-cgi)?|audit|opnsense|config)$</program_name>
+  <prematch type="pcre2">^\s*(?:/[\w/.-]+: |user \S)</prematch>
+</decoder>
+
+<decoder name="our-pfsense-fields">
+  <parent>pfsense</parent>
+  <regex type="pcre2">^(?|.{0,200}?(?:for|user) '(.*)'|\s*user ([^\s@]+))</regex>
+  <order>dstuser</order>
+</decoder>
+
+<decoder name="our-pfsense-fields">
+  <parent>pfsense</parent>
+  <regex type="pcre2">^(?|.*' from:? ([0-9a-fA-F.:]*[0-9a-fA-F])|(?:.{0,200}?Change: |\s*user )[^\s@]+@([0-9a-fA-F.:]*[0-9a-fA-F]))</regex>
+  <order>srcip</order>
+</decoder>
+
+<decoder name="sshguard">
+  <program_name type="pcre2">^sshguard$</program_name>
+</decoder>
+
+<decoder name="our-sshguard-address">
+  <parent>sshguard</parent>
+  <regex type="pcre2">^(?:Blocking|Attack from) "([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
+  <order>srcip</order>
+</decoder>
+
+<!-- Dropbear, the SSH server of UniFi access points and other small devices. -->
+<decoder name="dropbear">
+  <program_name type="pcre2">^dropbear$</program_name>
+</decoder>
+
+<decoder name="our-dropbear-login">
+  <parent>dropbear</parent>
+  <regex type="pcre2"> for '([^']*)'</regex>
+  <order>dstuser</order>
+</decoder>
+
+<decoder name="our-dropbear-login">
+  <parent>dropbear</parent>
+  <regex type="pcre2">^.* from \x3c?([0-9a-fA-F.:]*[0-9a-fA-F]):(\d+)</regex>
+  <order>srcip, srcport</order>
+</decoder>
+
+<!-- ESXi and vCenter. -->
+<decoder name="vsphere">
+  <program_name type="pcre2">(?i)^(?:hostd|vpxd(?:-main)?|vpxa|vobd|shell|esxshell|dcui)$</program_name>
+</decoder>
+
+<decoder name="our-vsphere-fields">
+  <parent>vsphere</parent>
+  <regex type="pcre2">^.{0,600}?(?|password for user (.{1,256}) from ([0-9a-fA-F.:]*[0-9a-fA-F])|(?:Cannot login(?: user)?|[ \[]User) (\S{1,256})@([0-9a-fA-F.:]*[0-9a-fA-F])(?:[\]:\s]|$)|(?:Failed|Successful) login (\S+) from ([0-9a-fA-F.:]*[0-9a-fA-F])|SSH (?:login has failed|session was opened) for .(\S+)@([0-9a-fA-F.:]*[0-9a-fA-F])|user account .([^\s\x27]+). has been locked)</regex>
+  <order>dstuser, srcip</order>
+</decoder>
+
+<decoder name="our-vsphere-fields">
+  <parent>vsphere</parent>
+  <regex type="pcre2">\[vim\.event\.(\w+)\]</regex>
+  <order>id</order>
+</decoder>
+
+<decoder name="our-vsphere-fields">
+  <parent>vsphere</parent>
+  <regex type="pcre2">^\[([\w.@\\-]+)\]: (.*\S)</regex>
+  <order>srcuser, command</order>
+</decoder>
+
+<!-- The one-line alerts of Suricata and Snort. -->
+<decoder name="ids-fast">
+  <prematch type="pcre2">^(?:\[\w+\] )?(?:\[\*\*\] )?\[\d+:\d+:\d+\] .*\[Priority: </prematch>
+</decoder>
+
+<decoder name="ids-fast">
+  <program_name type="pcre2">^</program_name>
+  <prematch type="pcre2">^(?:\[\w+\] )?(?:\[\*\*\] )?\[\d+:\d+:\d+\] .*\[Priority: </prematch>
+</decoder>
+
+<decoder name="our-ids-fast-alert">
+  <parent>ids-fast</parent>
+  <regex type="pcre2">^[^:]*:(\d+):\d+\] (.*?) (?:\[\*\*\] )?(?:\[Classification: [^\]]*\] )?\[Priority: (\d)\] \{(\S+)\} ([0-9a-fA-F.:]*[0-9a-fA-F]):(\d+) -> ([0-9a-fA-F.:]*[0-9a-fA-F]):(\d+)</regex>
+  <order>id, signature, severity, protocol, srcip, srcport, dstip, dstport</order>
+</decoder>

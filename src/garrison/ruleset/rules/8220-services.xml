@@ -1,0 +1,238 @@
+<!-- BIND, Unbound, Samba, vsftpd, Squid and fail2ban. -->
+
+<group name="syslog,dns,named,">
+  <rule id="202200" level="1" accuracy="0" noalert="1">
+    <decoded_as>named</decoded_as>
+    <description>named: all messages.</description>
+  </rule>
+
+  <rule id="202201" level="3">
+    <if_sid>202200</if_sid>
+    <regex type="pcre2">: query[^']{0,24} '[^']+' denied</regex>
+    <throttle timeframe="3600" series="dns">srcip</throttle>
+    <description>named: a query of $(srcip) was denied.</description>
+    <group>access_denied,</group>
+  </rule>
+
+  <rule id="202202" level="8" frequency="20" timeframe="60">
+    <if_matched_sid>202201</if_matched_sid>
+    <same_srcip />
+    <throttle timeframe="3600" series="dns">srcip</throttle>
+    <description>named: many queries of $(srcip) were denied; it looks for an open server, or misuses one.</description>
+    <mitre>
+      <id>T1498.002</id>
+    </mitre>
+    <group>access_denied,recon,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="202203" level="7">
+    <if_sid>202200</if_sid>
+    <regex type="pcre2">: zone transfer '[^']{1,300}' denied|: bad zone transfer request: </regex>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>named: $(srcip) requested a forbidden zone transfer.</description>
+    <mitre>
+      <id>T1590.002</id>
+    </mitre>
+    <group>access_denied,recon,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="202204" level="7">
+    <if_sid>202200</if_sid>
+    <regex type="pcre2">: update(?: forwarding)? '[^']+'(?: [A-Z]+)? denied</regex>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>named: $(srcip) tried to change a zone.</description>
+    <mitre>
+      <id>T1584.002</id>
+    </mitre>
+    <group>access_denied,pci_dss_11.4,</group>
+  </rule>
+
+  <rule id="202205" level="5">
+    <if_sid>202200</if_sid>
+    <regex type="pcre2">not loaded due to errors|zone \S+: loading from master file \S+ failed|no valid RRSIG|got insecure response</regex>
+    <description>named: a zone could not be loaded or checked.</description>
+    <group>service_availability,</group>
+  </rule>
+
+  <rule id="202206" level="4">
+    <if_sid>202200</if_sid>
+    <match>query: version.bind CH </match>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>named: $(srcip) asked for the version of the server.</description>
+    <mitre><id>T1046</id></mitre>
+    <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="202207" level="3">
+    <if_sid>202200</if_sid>
+    <match>: AXFR started</match>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>named: a zone was transferred to $(srcip).</description>
+    <mitre><id>T1590.002</id></mitre>
+  </rule>
+
+  <rule id="202208" level="5">
+    <if_sid>202200</if_sid>
+    <match>request has invalid signature</match>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>named: a request of $(srcip) has an invalid signature.</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+</group>
+
+<group name="syslog,dns,unbound,">
+  <rule id="202220" level="1" accuracy="0" noalert="1">
+    <decoded_as>unbound</decoded_as>
+    <description>unbound: all messages.</description>
+  </rule>
+
+  <rule id="202221" level="4">
+    <if_sid>202220</if_sid>
+    <match>validation failure </match>
+    <description>unbound: DNSSEC validation failed.</description>
+    <mitre>
+      <id>T1557</id>
+    </mitre>
+    <group>dnssec,</group>
+  </rule>
+
+  <rule id="202222" level="5">
+    <if_sid>202220</if_sid>
+    <field name="severity" type="pcre2">^(?:error|fatal)$</field>
+    <description>unbound: an error.</description>
+    <group>service_availability,</group>
+  </rule>
+</group>
+
+<group name="syslog,samba,">
+  <rule id="202240" level="1" accuracy="0" noalert="1">
+    <decoded_as>samba</decoded_as>
+    <alias name="status">Authentication.status</alias>
+    <alias name="dstuser">Authentication.clientAccount</alias>
+    <description>Samba: all events.</description>
+  </rule>
+
+  <rule id="202241" level="5">
+    <if_sid>202240</if_sid>
+    <status negate="yes">^NT_STATUS_OK$</status>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Samba: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="202242" level="3">
+    <if_sid>202240</if_sid>
+    <status>^NT_STATUS_OK$</status>
+    <throttle timeframe="3600">srcip, dstuser</throttle>
+    <description>Samba: $(dstuser) logged in from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+</group>
+
+<group name="syslog,vsftpd,">
+  <rule id="202250" level="1" accuracy="0" noalert="1">
+    <decoded_as>vsftpd</decoded_as>
+    <description>vsftpd: all events.</description>
+  </rule>
+
+  <rule id="202251" level="5">
+    <if_sid>202250</if_sid>
+    <action type="osmatch">^LOGIN$</action>
+    <status>^FAIL$</status>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>vsftpd: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="202252" level="3">
+    <if_sid>202250</if_sid>
+    <action type="osmatch">^LOGIN$</action>
+    <status>^OK$</status>
+    <description>vsftpd: $(dstuser) logged in from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="202253" level="3">
+    <if_sid>202250</if_sid>
+    <action type="osmatch">^UPLOAD$|^DELETE$|^RENAME$|^CHMOD$</action>
+    <status>^OK$</status>
+    <throttle timeframe="3600">srcip, dstuser, action</throttle>
+    <description>vsftpd: $(dstuser) changed files from $(srcip): $(action) $(file).</description>
+  </rule>
+</group>
+
+<group name="syslog,squid,">
+  <rule id="202260" level="1" accuracy="0" noalert="1">
+    <decoded_as>squid</decoded_as>
+    <description>Squid: all events.</description>
+  </rule>
+
+  <rule id="202261" level="5">
+    <if_sid>202260</if_sid>
+    <action type="pcre2">DENIED</action>
+    <throttle timeframe="3600" series="proxy">srcip</throttle>
+    <description>Squid: the request of $(srcip) for $(url) was denied.</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <!-- Browsers send their first request without a password. -->
+  <rule id="202262" level="2">
+    <if_sid>202261</if_sid>
+    <id>^407$</id>
+    <description>Squid: $(srcip) was asked to log in.</description>
+  </rule>
+
+  <rule id="202263" level="5">
+    <if_sid>202262</if_sid>
+    <user type="pcre2">.</user>
+    <alias name="dstuser">srcuser</alias>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Squid: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="202264" level="8" frequency="20" timeframe="60">
+    <if_matched_sid>202261</if_matched_sid>
+    <same_srcip />
+    <throttle timeframe="3600" series="proxy">srcip</throttle>
+    <description>Squid: 20 requests of $(srcip) were denied within a minute.</description>
+    <mitre><id>T1090</id></mitre>
+    <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+</group>
+
+<group name="syslog,fail2ban,">
+  <rule id="202270" level="1" accuracy="0" noalert="1">
+    <decoded_as>fail2ban</decoded_as>
+    <description>fail2ban: all events.</description>
+  </rule>
+
+  <rule id="202271" level="6">
+    <if_sid>202270</if_sid>
+    <action type="osmatch">^Ban$</action>
+    <throttle timeframe="3600">srcip, jail</throttle>
+    <description>fail2ban: $(srcip) was banned by the jail $(jail).</description>
+    <mitre><id>T1110</id></mitre>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="202272" level="2">
+    <if_sid>202270</if_sid>
+    <action type="osmatch">^Unban$|^Found$|^Restore Ban$</action>
+    <description>fail2ban: $(action) $(srcip) in the jail $(jail).</description>
+  </rule>
+
+  <rule id="202273" level="6">
+    <if_sid>202270</if_sid>
+    <match>Exiting Fail2ban|Failed to execute ban</match>
+    <throttle timeframe="3600" />
+    <description>fail2ban: the service stopped, or a ban failed.</description>
+    <mitre><id>T1562.001</id></mitre>
+    <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
+  </rule>
+</group>

@@ -1,0 +1,729 @@
+<!--
+  Firewalls, routers, hypervisors and network sensors. A single blocked connection is recorded without an alert,
+  unless the device itself calls it a warning. Scans and password guessing are counted across products, in
+  8900-others.xml.
+-->
+
+<group name="device,fortigate,">
+  <rule id="204000" level="1" accuracy="0" noalert="1">
+    <decoded_as>fortigate</decoded_as>
+    <alias name="srcip">remip</alias>
+    <alias name="protocol">proto</alias>
+    <alias name="signature">attack, virus</alias>
+    <description>FortiGate: all events.</description>
+  </rule>
+
+  <rule id="204001" level="2">
+    <if_sid>204000</if_sid>
+    <field name="type" type="osmatch">^traffic$</field>
+    <action type="osmatch">^deny$</action>
+    <description>FortiGate: a connection from $(srcip) to $(dstip) was blocked.</description>
+    <group>device_drop,firewall_drop,</group>
+  </rule>
+
+  <rule id="204002" level="5">
+    <if_sid>204000</if_sid>
+    <field name="logid" type="pcre2">(?:32002|39426|43009)$</field>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>FortiGate: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204003" level="3">
+    <if_sid>204000</if_sid>
+    <field name="logid" type="pcre2">(?:32001|39424|39947|43008)$</field>
+    <description>FortiGate: $(dstuser) logged in from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="204004" level="8">
+    <if_sid>204000</if_sid>
+    <field name="logid" type="pcre2">32021$</field>
+    <description>FortiGate: logins are disabled after too many failures.</description>
+    <mitre><id>T1110</id></mitre>
+    <group>account_locked,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204005" level="5">
+    <if_sid>204000</if_sid>
+    <field name="cfgpath" type="pcre2">.</field>
+    <description>FortiGate: $(dstuser) changed the configuration: $(action) $(cfgpath).</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204006" level="8">
+    <if_sid>204005</if_sid>
+    <field name="cfgpath" type="pcre2">^(?:system\.(?:admin|api-user|sso-admin)|log\.)</field>
+    <description>FortiGate: $(dstuser) changed administrators or logging: $(action) $(cfgpath) $(cfgobj).</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="204007" level="6">
+    <if_sid>204000</if_sid>
+    <field name="signature" type="pcre2">.</field>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>FortiGate: threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204008" level="10">
+    <if_sid>204007</if_sid>
+    <field name="severity" type="osmatch">^high$|^critical$</field>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>FortiGate: severe threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204009" level="4">
+    <if_sid>204000</if_sid>
+    <field name="type" type="osmatch">^utm$</field>
+    <action type="pcre2">(?i)^(?:den[yi]|drop|block|reject|reset)</action>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>FortiGate: the $(subtype) filter blocked a request of $(srcip).</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="204010" level="4">
+    <if_sid>204000</if_sid>
+    <field name="type" type="osmatch">^event$</field>
+    <field name="level" type="osmatch">^emergency$|^alert$|^critical$|^error$</field>
+    <throttle timeframe="3600">logid</throttle>
+    <description>FortiGate: $(logdesc).</description>
+    <group>service_availability,</group>
+  </rule>
+</group>
+
+<group name="device,panos,">
+  <rule id="204020" level="1" accuracy="0" noalert="1">
+    <decoded_as>panos</decoded_as>
+    <description>PAN-OS: all events.</description>
+  </rule>
+
+  <rule id="204021" level="2">
+    <if_sid>204020</if_sid>
+    <field name="type" type="osmatch">^TRAFFIC$</field>
+    <action type="pcre2">(?i)^(?:den[yi]|drop|block|reject|reset)</action>
+    <description>PAN-OS: a connection from $(srcip) to $(dstip) was blocked.</description>
+    <group>device_drop,firewall_drop,</group>
+  </rule>
+
+  <rule id="204022" level="6">
+    <if_sid>204020</if_sid>
+    <field name="type" type="osmatch">^THREAT$</field>
+    <field name="subtype" type="osmatch" negate="yes">^url$|^file$</field>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>PAN-OS: threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204023" level="10">
+    <if_sid>204022</if_sid>
+    <field name="severity" type="osmatch">^high$|^critical$</field>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>PAN-OS: severe threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204024" level="4">
+    <if_sid>204020</if_sid>
+    <field name="type" type="osmatch">^THREAT$</field>
+    <action type="pcre2">(?i)^(?:den[yi]|drop|block|reject|reset)</action>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>PAN-OS: the request of $(srcip) for $(url) was blocked.</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="204025" level="5">
+    <if_sid>204020</if_sid>
+    <field name="type" type="osmatch">^SYSTEM$</field>
+    <regex type="pcre2">auth-fail,|[,"]failed authentication for user </regex>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>PAN-OS: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204026" level="3">
+    <if_sid>204020</if_sid>
+    <field name="type" type="osmatch">^SYSTEM$</field>
+    <field name="message" type="pcre2">^(?:authenticated for user |User \S+ logged in )</field>
+    <description>PAN-OS: $(dstuser) logged in from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="204027" level="5">
+    <if_sid>204020</if_sid>
+    <field name="type" type="osmatch">^GLOBALPROTECT$</field>
+    <id type="pcre2">-auth$</id>
+    <status>^failure$</status>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>PAN-OS: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204028" level="3">
+    <if_sid>204020</if_sid>
+    <field name="type" type="osmatch">^GLOBALPROTECT$</field>
+    <id type="pcre2">-auth$</id>
+    <status>^success$</status>
+    <description>PAN-OS: $(dstuser) logged in from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="204029" level="5">
+    <if_sid>204020</if_sid>
+    <field name="type" type="osmatch">^CONFIG$</field>
+    <description>PAN-OS: $(srcuser) changed the configuration: $(action) $(path).</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204030" level="5">
+    <if_sid>204020</if_sid>
+    <field name="type" type="osmatch">^SYSTEM$</field>
+    <field name="severity" type="osmatch">^high$|^critical$</field>
+    <throttle timeframe="3600">id</throttle>
+    <description>PAN-OS: $(message)</description>
+    <group>service_availability,</group>
+  </rule>
+</group>
+
+<group name="device,checkpoint,">
+  <rule id="204040" level="1" accuracy="0" noalert="1">
+    <decoded_as>checkpoint</decoded_as>
+    <alias name="srcip">src, client_ip</alias>
+    <alias name="dstip">dst</alias>
+    <alias name="srcport">s_port</alias>
+    <alias name="dstport">service</alias>
+    <alias name="protocol">proto</alias>
+    <alias name="dstuser">administrator, src_user_name</alias>
+    <alias name="signature">protection_name, attack, malware_action</alias>
+    <description>Check Point: all events.</description>
+  </rule>
+
+  <rule id="204041" level="2">
+    <if_sid>204040</if_sid>
+    <action type="pcre2">(?i)^(?:den[yi]|drop|block|reject|reset)</action>
+    <description>Check Point: a connection from $(srcip) to $(dstip) was blocked.</description>
+    <group>device_drop,firewall_drop,</group>
+  </rule>
+
+  <rule id="204042" level="6">
+    <if_sid>204040</if_sid>
+    <field name="signature" type="pcre2">.</field>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>Check Point: threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204043" level="10">
+    <if_sid>204042</if_sid>
+    <field name="severity" type="osmatch">^3$|^4$|^High$|^Critical$</field>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>Check Point: severe threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204044" level="5">
+    <if_sid>204040</if_sid>
+    <regex type="pcre2">action[:=]"?Failed Log In|Administrator failed to log in|audit_status[:=]"?Failure.*operation[:=]"?Log In</regex>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Check Point: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204045" level="3">
+    <if_sid>204040</if_sid>
+    <regex type="pcre2">(?:action|operation)[:=]"?Log In</regex>
+    <description>Check Point: $(dstuser) logged in from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="204046" level="5">
+    <if_sid>204040</if_sid>
+    <field name="operation" type="pcre2">^(?:Create|Modify|Delete|Install|Publish)</field>
+    <description>Check Point: $(dstuser) changed the configuration: $(operation).</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+</group>
+
+<group name="device,cisco,">
+  <rule id="204060" level="1" accuracy="0" noalert="1">
+    <decoded_as>cisco-firewall</decoded_as>
+    <description>Cisco firewall: all events.</description>
+  </rule>
+
+  <rule id="204061" level="4">
+    <if_sid>204060</if_sid>
+    <id type="pcre2">^(?:1060(?:0[1267]|1[0468]|2[13])|10610[023]|31300[18]|710003)$</id>
+    <field name="message" type="pcre2" negate="yes">^access-list \S+ (?:permitted|est-allowed) </field>
+    <throttle timeframe="3600" series="scan">srcip</throttle>
+    <description>Cisco firewall: a connection from $(srcip) to $(dstip) was denied.</description>
+    <group>device_drop,firewall_drop,</group>
+  </rule>
+
+  <rule id="204062" level="5">
+    <if_sid>204060</if_sid>
+    <id>^113005$|^113015$|^605004$|^611102$|^716039$|^109006$|^308001$</id>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Cisco firewall: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204063" level="3">
+    <if_sid>204060</if_sid>
+    <id>^605005$|^611101$|^113039$|^716001$|^716038$|^722051$</id>
+    <description>Cisco firewall: $(dstuser) logged in from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="204064" level="5">
+    <if_sid>204060</if_sid>
+    <id>^111008$|^111010$|^111003$</id>
+    <description>Cisco firewall: $(message)</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204065" level="8">
+    <if_sid>204060</if_sid>
+    <id>^502101$|^502102$|^113006$</id>
+    <description>Cisco firewall: an account was added, removed or locked: $(dstuser).</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="204066" level="6">
+    <if_sid>204060</if_sid>
+    <id type="pcre2">^(?:43000[15]|4000\d\d|73310[12])$</id>
+    <alias name="signature">message</alias>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>Cisco firewall: threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204067" level="10">
+    <if_sid>204066</if_sid>
+    <match>, Priority: 1,|SHA_Disposition: Malware</match>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>Cisco firewall: severe threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204068" level="2">
+    <if_sid>204060</if_sid>
+    <id>^430002$|^430003$</id>
+    <action type="pcre2">^Block</action>
+    <description>Cisco firewall: a connection from $(srcip) to $(dstip) was blocked.</description>
+    <group>device_drop,firewall_drop,</group>
+  </rule>
+
+  <rule id="204069" level="4">
+    <if_sid>204060</if_sid>
+    <field name="severity" type="osmatch">^0$|^1$|^2$</field>
+    <id type="pcre2" negate="yes">^4300</id>
+    <throttle timeframe="3600">id</throttle>
+    <description>Cisco firewall: $(message)</description>
+    <group>service_availability,</group>
+  </rule>
+</group>
+
+<group name="device,mikrotik,">
+  <rule id="204080" level="1" accuracy="0" noalert="1">
+    <decoded_as>mikrotik</decoded_as>
+    <description>MikroTik: all events.</description>
+  </rule>
+
+  <rule id="204081" level="5">
+    <if_sid>204080</if_sid>
+    <match>login failure for user </match>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>MikroTik: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204082" level="3">
+    <if_sid>204080</if_sid>
+    <match> logged in from </match>
+    <description>MikroTik: $(dstuser) logged in from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="204083" level="2">
+    <if_sid>204080</if_sid>
+    <protocol type="pcre2">.</protocol>
+    <regex type="pcre2">(?i)drop|deny|block|reject|input: |^in:</regex>
+    <description>MikroTik: a firewall rule logged a packet from $(srcip) to $(dstip).</description>
+    <group>device_drop,firewall_drop,</group>
+  </rule>
+
+  <rule id="204084" level="5">
+    <if_sid>204080</if_sid>
+    <match> added by | changed by | removed by | moved by </match>
+    <description>MikroTik: $(srcuser) changed the configuration.</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204085" level="8">
+    <if_sid>204084</if_sid>
+    <regex type="pcre2">\b(?:user \S+|script|scheduler) (?:added|changed) by </regex>
+    <description>MikroTik: $(srcuser) changed a user or a script.</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+</group>
+
+<group name="device,pfsense,">
+  <rule id="204100" level="1" accuracy="0" noalert="1">
+    <decoded_as>pfsense</decoded_as>
+    <description>pfSense or OPNsense: all events.</description>
+  </rule>
+
+  <rule id="204101" level="5">
+    <if_sid>204100</if_sid>
+    <match>authentication error for | failed authentication for | could not authenticate</match>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>pfSense or OPNsense: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204102" level="3">
+    <if_sid>204100</if_sid>
+    <match>Successful login for user | authenticated successfully for </match>
+    <description>pfSense or OPNsense: $(dstuser) logged in from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="204103" level="5">
+    <if_sid>204100</if_sid>
+    <match>Configuration Change: | changed configuration to </match>
+    <description>pfSense or OPNsense: the configuration was changed from $(srcip).</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204105" level="1" accuracy="0" noalert="1">
+    <decoded_as>sshguard</decoded_as>
+    <description>sshguard: all events.</description>
+  </rule>
+
+  <rule id="204106" level="6">
+    <if_sid>204105</if_sid>
+    <match>^Blocking </match>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>sshguard: $(srcip) was blocked.</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+</group>
+
+<group name="device,dropbear,">
+  <rule id="204110" level="1" accuracy="0" noalert="1">
+    <decoded_as>dropbear</decoded_as>
+    <description>Dropbear: all events.</description>
+  </rule>
+
+  <rule id="204111" level="5">
+    <if_sid>204110</if_sid>
+    <match>^Bad password attempt |^Bad PAM password attempt |^Login attempt for nonexistent user</match>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Dropbear: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204112" level="3">
+    <if_sid>204110</if_sid>
+    <match> auth succeeded for </match>
+    <description>Dropbear: $(dstuser) logged in from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+</group>
+
+<group name="device,vsphere,">
+  <rule id="204120" level="1" accuracy="0" noalert="1">
+    <decoded_as>vsphere</decoded_as>
+    <description>vSphere: all events.</description>
+  </rule>
+
+  <rule id="204121" level="5">
+    <if_sid>204120</if_sid>
+    <match>Rejected password for user |Cannot login |Failed login |SSH login has failed</match>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>vSphere: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204122" level="3">
+    <if_sid>204120</if_sid>
+    <match>Accepted password for user | logged in|Successful login |SSH session was opened</match>
+    <srcip negate="yes">127.0.0.1</srcip>
+    <throttle timeframe="3600">srcip, dstuser</throttle>
+    <description>vSphere: $(dstuser) logged in from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="204123" level="8">
+    <if_sid>204120</if_sid>
+    <match> has been locked for </match>
+    <throttle timeframe="3600">dstuser</throttle>
+    <description>vSphere: the account $(dstuser) was locked.</description>
+    <mitre><id>T1110</id></mitre>
+    <group>account_locked,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204124" level="8">
+    <if_sid>204120</if_sid>
+    <regex type="pcre2">(?:SSH (?:access|for the host \S+)|[Ss]hell(?: for the host \S+)?|Administrator access to the host(?: \S+)?) has been (?:enabled|restored)|Firewall has been disabled|esx\.audit\.(?:ssh\.enabled|shell\.enabled|lockdownmode\.disabled)</regex>
+    <description>vSphere: SSH or the shell was enabled, or a protection was disabled.</description>
+    <mitre><id>T1562.001</id></mitre>
+    <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
+  </rule>
+
+  <rule id="204125" level="7">
+    <if_sid>204120</if_sid>
+    <regex type="pcre2">\[vim\.event\.(?:Account|Permission|Role)[A-Z]| : (?:Account \S+ was|Permission (?:created|changed|rule removed)|Password was changed) </regex>
+    <description>vSphere: an account, a role or a permission was changed.</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="204126" level="5">
+    <if_sid>204120</if_sid>
+    <id>^VmRemovedEvent$|^HostRemovedEvent$|^DatastoreDestroyedEvent$</id>
+    <description>vSphere: a virtual machine, a host or a datastore was removed.</description>
+    <mitre><id>T1485</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204127" level="3">
+    <if_sid>204120</if_sid>
+    <field name="command" type="pcre2">.</field>
+    <description>ESXi: $(srcuser) ran a shell command: $(command)</description>
+    <mitre><id>T1059.004</id></mitre>
+  </rule>
+
+  <rule id="204128" level="10">
+    <if_sid>204127</if_sid>
+    <field name="command" type="pcre2">(?i)vm process kill|snapshot\.removeall|execInstalledOnly|firewall (?:unload|set)|acceptance set|no-sig-check</field>
+    <description>ESXi: $(srcuser) stops machines, removes snapshots or weakens the host: $(command)</description>
+    <mitre><id>T1489</id><id>T1490</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+</group>
+
+<!-- CEF and LEEF have no common event codes. These rules read the name, the action and the severity. -->
+<group name="device,cef,">
+  <rule id="204140" level="1" accuracy="0" noalert="1">
+    <decoded_as>cef</decoded_as>
+    <alias name="srcip">src, c6a2, FTNTFGTremip, UNIFIclientIp, client_ip</alias>
+    <alias name="dstip">dst, c6a3</alias>
+    <alias name="srcport">spt</alias>
+    <alias name="dstport">dpt</alias>
+    <alias name="protocol">proto</alias>
+    <alias name="action">act</alias>
+    <alias name="srcuser">suser, UNIFIadmin</alias>
+    <alias name="dstuser">duser, usrName, suser, UNIFIadmin</alias>
+    <alias name="url">request</alias>
+    <alias name="event.name">event.code</alias>
+    <alias name="event.severity">sev, severity</alias>
+    <alias name="signature">UNIFIipsSignature, FTNTFGTattack, FTNTFGTvirus, ThreatID, event.name</alias>
+    <description>CEF or LEEF: all events.</description>
+  </rule>
+
+  <rule id="204141" level="0" noalert="1">
+    <if_sid>204140</if_sid>
+    <regex type="pcre2">(?i)(?:log[ _-]?[io]n|\bauth(?:entication)?|sign[ -]?in)|logged in|Admin Accessed</regex>
+    <field name="event.name" type="pcre2" negate="yes">(?i)threat|traffic|utm:|intrusion</field>
+    <description>CEF or LEEF: events about logins.</description>
+  </rule>
+
+  <rule id="204142" level="5">
+    <if_sid>204141</if_sid>
+    <regex type="pcre2">(?i)(?:log[ _-]?[io]n|\bauth(?:entication)?|sign[ -]?in)[ _-]?(?:fail|denied|reject|error)|fail(?:ed|ure)[ _-]?(?:log[ _-]?[io]n|\bauth(?:entication)?|sign[ -]?in)|(?:outcome|status|result)=fail</regex>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>$(device.product): login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204143" level="3">
+    <if_sid>204141</if_sid>
+    <regex type="pcre2">(?i)(?:log[ _-]?[io]n|\bauth(?:entication)?|sign[ -]?in)[ _-]?succe|logged in|Admin Accessed|(?:outcome|status|result)=succe|act=Log In</regex>
+    <description>$(device.product): $(dstuser) logged in from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="204144" level="6">
+    <if_sid>204140</if_sid>
+    <regex type="pcre2">(?i)(?:^(?:[^|]*\|){4,5}[^|=]{0,80}?|\bcat=\S{0,16}?)\b(?:threat|intrusion|ips|malware|virus|exploit|attack|honeypot|anomaly)\b|^[^=]*\|(?:SmartDefense|(?:New )?Anti.(?:Malware|Virus|Bot))\|</regex>
+    <field name="event.code" type="osmatch" negate="yes">^url$|^file$</field>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>$(device.product): threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204145" level="10">
+    <if_sid>204144</if_sid>
+    <field name="event.severity" type="osmatch">^8$|^9$|^10$|^High$|^Very-High$|^Critical$</field>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>$(device.product): severe threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204146" level="6">
+    <if_sid>204140</if_sid>
+    <field name="event.severity" type="osmatch">^7$|^8$|^9$|^10$|^High$|^Very-High$|^Critical$</field>
+    <throttle timeframe="3600">event.code, srcip</throttle>
+    <description>$(device.product): $(event.name) (severity $(event.severity)).</description>
+  </rule>
+
+  <rule id="204147" level="5">
+    <if_sid>204140</if_sid>
+    <regex type="pcre2">(?i)^(?:[^|]*\|){4,5}[^|=]*\bconfig|FTNTFGTcfgpath=</regex>
+    <description>$(device.product): the configuration was changed: $(event.name).</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204148" level="2">
+    <if_sid>204140</if_sid>
+    <action type="pcre2">(?i)^(?:den[yi]|drop|block|reject|reset)</action>
+    <description>$(device.product): a connection from $(srcip) to $(dstip) was blocked.</description>
+    <group>device_drop,firewall_drop,</group>
+  </rule>
+</group>
+
+<group name="ids,suricata,">
+  <rule id="204160" level="1" accuracy="0" noalert="1">
+    <decoded_as>json</decoded_as>
+    <field name="event_type" type="pcre2">.</field>
+    <alias name="srcip">src_ip</alias>
+    <alias name="dstip">dest_ip</alias>
+    <alias name="srcport">src_port</alias>
+    <alias name="dstport">dest_port</alias>
+    <alias name="protocol">proto</alias>
+    <alias name="signature">alert.signature</alias>
+    <description>Suricata: all events.</description>
+  </rule>
+
+  <rule id="204161" level="6">
+    <if_sid>204160</if_sid>
+    <field name="event_type" type="osmatch">^alert$</field>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>Suricata: threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204162" level="10">
+    <if_sid>204161</if_sid>
+    <field name="alert.severity" type="osmatch">^1$</field>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>Suricata: severe threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204163" level="3">
+    <if_sid>204161</if_sid>
+    <field name="alert.severity" type="osmatch">^3$|^4$</field>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>Suricata: notice about $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204164" level="0">
+    <if_sid>204160</if_sid>
+    <field name="event_type" type="osmatch" negate="yes">^alert$</field>
+    <field name="flow_id" type="pcre2">.</field>
+    <description>Suricata: a record of traffic.</description>
+  </rule>
+
+  <rule id="204165" level="1" accuracy="0" noalert="1">
+    <decoded_as>ids-fast</decoded_as>
+    <description>Suricata or Snort: all events.</description>
+  </rule>
+
+  <rule id="204166" level="6">
+    <if_sid>204165</if_sid>
+    <field name="signature" type="pcre2">.</field>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>Suricata or Snort: threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204167" level="10">
+    <if_sid>204166</if_sid>
+    <field name="severity" type="osmatch">^1$</field>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>Suricata or Snort: severe threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+</group>
+
+<group name="ids,zeek,">
+  <rule id="204180" level="1" accuracy="0" noalert="1">
+    <decoded_as>json</decoded_as>
+    <field name="ts" type="pcre2">.</field>
+    <match>"id.orig_h"|"note"</match>
+    <alias name="srcip">id.orig_h, src</alias>
+    <alias name="dstip">id.resp_h, dst</alias>
+    <alias name="srcport">id.orig_p</alias>
+    <alias name="dstport">id.resp_p, p</alias>
+    <alias name="protocol">proto</alias>
+    <alias name="signature">note, seen.indicator</alias>
+    <description>Zeek: all events.</description>
+  </rule>
+
+  <rule id="204181" level="5">
+    <if_sid>204180</if_sid>
+    <field name="note" type="pcre2">::</field>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>Zeek: $(note): $(msg)</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204182" level="10">
+    <if_sid>204181</if_sid>
+    <field name="note" type="pcre2">Guess|Brute|Scan|Injection|Heartbleed|Malware|Intel::</field>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>Zeek: attack from $(srcip): $(note).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204183" level="8">
+    <if_sid>204180</if_sid>
+    <field name="seen.indicator" type="pcre2">.</field>
+    <throttle timeframe="3600">srcip, signature</throttle>
+    <description>Zeek: traffic of $(srcip) matches the indicator $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204184" level="5">
+    <if_sid>204180</if_sid>
+    <field name="auth_success" type="osmatch">^false$</field>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Zeek: an SSH login from $(srcip) to $(dstip) failed.</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204185" level="0">
+    <if_sid>204180</if_sid>
+    <field name="uid" type="pcre2">.</field>
+    <match negate="yes">"note"|"seen.indicator"|"auth_success"</match>
+    <description>Zeek: a record of traffic.</description>
+  </rule>
+</group>

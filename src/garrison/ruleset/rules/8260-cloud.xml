@@ -1,0 +1,332 @@
+<!-- Audit logs of cloud services, in the form that the agents' modules send, and in the services' own JSON. -->
+
+<group name="cloud,aws,">
+  <rule id="204200" level="1" accuracy="0" noalert="1">
+    <decoded_as>json</decoded_as>
+    <match>"eventSource"|"cloudtrail"</match>
+    <alias name="action">aws.eventName, eventName</alias>
+    <alias name="srcip">aws.sourceIPAddress, sourceIPAddress</alias>
+    <alias name="srcuser">aws.userIdentity.userName, aws.userIdentity.arn, aws.userIdentity.type, userIdentity.userName, userIdentity.arn, userIdentity.type</alias>
+    <alias name="status">aws.errorCode, aws.responseElements.ConsoleLogin, errorCode, responseElements.ConsoleLogin</alias>
+    <alias name="account_type">aws.userIdentity.type, userIdentity.type</alias>
+    <description>CloudTrail: all events.</description>
+  </rule>
+
+  <rule id="204201" level="5">
+    <if_sid>204200</if_sid>
+    <action type="osmatch">^ConsoleLogin$</action>
+    <status negate="yes">^Success$</status>
+    <alias name="dstuser">srcuser</alias>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>CloudTrail: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204202" level="3">
+    <if_sid>204200</if_sid>
+    <action type="osmatch">^ConsoleLogin$</action>
+    <alias name="dstuser">srcuser</alias>
+    <description>CloudTrail: $(dstuser) logged in from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="204203" level="10">
+    <if_sid>204202</if_sid>
+    <field name="account_type" type="osmatch">^Root$</field>
+    <description>CloudTrail: the root user logged in from $(srcip).</description>
+    <mitre><id>T1078.004</id></mitre>
+  </rule>
+
+  <rule id="204204" level="5">
+    <if_sid>204202</if_sid>
+    <field name="account_type" type="osmatch">^IAMUser$</field>
+    <regex type="pcre2">"MFAUsed": ?"No"</regex>
+    <description>CloudTrail: $(dstuser) logged in from $(srcip) without a second factor.</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="204205" level="0" noalert="1">
+    <if_sid>204200</if_sid>
+    <status type="pcre2">AccessDenied|Unauthorized</status>
+    <description>CloudTrail: all denied calls.</description>
+  </rule>
+
+  <rule id="204206" level="5">
+    <if_sid>204205</if_sid>
+    <throttle timeframe="3600">srcuser, action</throttle>
+    <description>CloudTrail: $(srcuser) was denied $(action).</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="204207" level="10" frequency="10" timeframe="300">
+    <if_matched_sid>204206</if_matched_sid>
+    <same_srcuser />
+    <different_action />
+    <throttle timeframe="3600">srcuser</throttle>
+    <description>CloudTrail: $(srcuser) was denied many different calls.</description>
+    <mitre><id>T1580</id></mitre>
+    <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204208" level="12">
+    <if_sid>204200</if_sid>
+    <action type="osmatch">^StopLogging$|^DeleteTrail$|^DeleteFlowLogs$|^DeleteDetector$|^DisableSecurityHub$|^StopConfigurationRecorder$|^DeleteConfigurationRecorder$|^DeleteEventDataStore$|^LeaveOrganization$</action>
+    <description>CloudTrail: $(srcuser) disabled logging or threat detection: $(action).</description>
+    <mitre><id>T1562.008</id></mitre>
+    <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
+  </rule>
+
+  <rule id="204209" level="7">
+    <if_sid>204200</if_sid>
+    <action type="pcre2">^(?:(?:Create|Delete|Update)(?:User|AccessKey|LoginProfile|Role|SAMLProvider|AssumeRolePolicy|PolicyVersion|AccountPasswordPolicy)|(?:Attach|Detach|Put)(?:User|Group|Role)Policy|AddUserToGroup|DeactivateMFADevice|DeleteVirtualMFADevice)$</action>
+    <description>CloudTrail: $(srcuser) changed users, credentials or rights: $(action).</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="204210" level="7">
+    <if_sid>204200</if_sid>
+    <action type="osmatch">^PutBucketPolicy$|^PutBucketAcl$|^DeleteBucketPolicy$|^DeleteBucketPublicAccessBlock$|^DeleteAccountPublicAccessBlock$|^ModifySnapshotAttribute$|^ModifyImageAttribute$|^ModifyDBSnapshotAttribute$|^UpdateTrail$|^PutEventSelectors$|^PutKeyPolicy$</action>
+    <description>CloudTrail: $(srcuser) changed the access to data or its logging: $(action).</description>
+    <mitre><id>T1537</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204211" level="7">
+    <if_sid>204200</if_sid>
+    <action type="osmatch">^DeleteBucket$|^ScheduleKeyDeletion$|^DisableKey$|^DeleteDBInstance$|^DeleteDBCluster$|^DeleteBackupVault$|^DeleteLogGroup$</action>
+    <description>CloudTrail: $(srcuser) deleted data or a key: $(action).</description>
+    <mitre><id>T1485</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204212" level="5">
+    <if_sid>204200</if_sid>
+    <action type="osmatch">^AuthorizeSecurityGroupIngress$|^ModifySecurityGroupRules$|^CreateNetworkAclEntry$|^DeleteNetworkAclEntry$|^CreateVpcPeeringConnection$|^ImportKeyPair$</action>
+    <description>CloudTrail: $(srcuser) changed network access: $(action).</description>
+    <mitre><id>T1562.007</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204213" level="10">
+    <if_sid>204209</if_sid>
+    <action type="pcre2">^Attach</action>
+    <match>policy/AdministratorAccess</match>
+    <description>CloudTrail: $(srcuser) granted administrator rights.</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="204214" level="5">
+    <if_sid>204200</if_sid>
+    <field name="account_type" type="osmatch">^Root$</field>
+    <action type="osmatch" negate="yes">^ConsoleLogin$</action>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>CloudTrail: the root user called $(action).</description>
+    <mitre><id>T1078.004</id></mitre>
+  </rule>
+</group>
+
+<group name="cloud,okta,">
+  <rule id="204220" level="1" accuracy="0" noalert="1">
+    <decoded_as>json</decoded_as>
+    <match>"alternateId"|"legacyEventType"|"displayMessage"|"okta"</match>
+    <regex type="pcre2">"eventType"</regex>
+    <alias name="action">okta.eventType, eventType</alias>
+    <alias name="srcip">okta.client.ipAddress, client.ipAddress</alias>
+    <alias name="srcuser">okta.actor.alternateId, actor.alternateId</alias>
+    <alias name="status">okta.outcome.result, outcome.result</alias>
+    <description>Okta: all events.</description>
+  </rule>
+
+  <rule id="204221" level="5">
+    <if_sid>204220</if_sid>
+    <action type="pcre2">^user\.(?:session\.start|authentication\.)</action>
+    <status>^FAILURE$|^DENY$</status>
+    <alias name="dstuser">srcuser</alias>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Okta: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204222" level="3">
+    <if_sid>204220</if_sid>
+    <action type="osmatch">^user.session.start$</action>
+    <status>^SUCCESS$</status>
+    <alias name="dstuser">srcuser</alias>
+    <description>Okta: $(dstuser) logged in from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="204223" level="8">
+    <if_sid>204220</if_sid>
+    <action type="osmatch">^user.account.lock$|^user.account.lock.limit$</action>
+    <description>Okta: $(srcuser) was locked out: $(action).</description>
+    <mitre><id>T1110</id></mitre>
+    <group>account_locked,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204224" level="10">
+    <if_sid>204220</if_sid>
+    <action type="osmatch">^user.account.privilege.grant$|^group.privilege.grant$|^system.api_token.create$|^system.idp.lifecycle.create$|^user.session.impersonation.initiate$</action>
+    <description>Okta: $(srcuser) granted administrator rights or other wide access: $(action).</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="204225" level="8">
+    <if_sid>204220</if_sid>
+    <action type="osmatch">^user.mfa.factor.deactivate$|^user.mfa.factor.reset_all$|^user.mfa.factor.suspend$</action>
+    <description>Okta: $(srcuser) removed a second factor: $(action).</description>
+    <mitre><id>T1556.006</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="204226" level="8">
+    <if_sid>204220</if_sid>
+    <action type="osmatch">^security.threat.detected$|^security.attack.start$|^security.session.detect_client_roaming$|^user.account.report_suspicious_activity_by_enduser$|^user.mfa.okta_verify.deny_push$|^user.mfa.attempt_bypass$</action>
+    <description>Okta: $(srcuser) is named in a report of suspicious activity: $(action).</description>
+    <mitre><id>T1078.004</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204227" level="5">
+    <if_sid>204220</if_sid>
+    <action type="pcre2">^(?:(?:user|policy|application)\.lifecycle|policy\.rule|zone|group\.user_membership)\.|^user\.account\.reset_password</action>
+    <description>Okta: $(srcuser) changed a user, an application or a policy: $(action).</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+</group>
+
+<group name="cloud,github,">
+  <rule id="204240" level="1" accuracy="0" noalert="1">
+    <decoded_as>json</decoded_as>
+    <regex type="pcre2">"integration": ?"github"|"_document_id"</regex>
+    <alias name="action">github.action</alias>
+    <alias name="srcip">github.actor_ip, actor_ip</alias>
+    <alias name="srcuser">github.actor, actor</alias>
+    <description>GitHub: all events.</description>
+  </rule>
+
+  <rule id="204241" level="9">
+    <if_sid>204240</if_sid>
+    <action type="pcre2">^(?:protected_branch\.(?:destroy|policy_override)|repository_ruleset\.destroy|(?:org|business)\.disable_(?:two_factor|saml|oauth)|ip_allow_list\.disable|audit_log_streaming\.destroy|\w*(?:secret_scanning|dependabot)\w*\.(?:disable|bypass)|repo\.advanced_security_disabled)</action>
+    <description>GitHub: $(srcuser) removed or bypassed a protection: $(action).</description>
+    <mitre><id>T1562.001</id></mitre>
+    <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
+  </rule>
+
+  <rule id="204242" level="8">
+    <if_sid>204240</if_sid>
+    <action type="osmatch">^repo.destroy$|^repo.access$|^repo.transfer$|^repo.transfer_outgoing$|^org.delete$</action>
+    <description>GitHub: $(srcuser) deleted, moved or changed the visibility of a repository: $(action).</description>
+    <mitre><id>T1567.001</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204243" level="5">
+    <if_sid>204240</if_sid>
+    <action type="pcre2">^(?:org|repo|team|business)\.(?:add|remove|update|invite)_(?:member|admin|outside_collaborator|repository)</action>
+    <description>GitHub: $(srcuser) changed members or their rights: $(action).</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="204244" level="5">
+    <if_sid>204240</if_sid>
+    <action type="pcre2">^(?:(?:public_key|hook|integration_installation|oauth_application)\.(?:create|config_changed)|personal_access_token\.access_granted|(?:protected_branch|repository_ruleset)\.update|\w+\.(?:\w+_actions_secret|register_self_hosted_runner))</action>
+    <description>GitHub: $(srcuser) changed keys, secrets, hooks, applications or branch rules: $(action).</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204245" level="8">
+    <if_sid>204240</if_sid>
+    <action type="osmatch">^secret_scanning_alert.create$</action>
+    <description>GitHub: $(srcuser) reported a leaked secret: $(action).</description>
+    <mitre><id>T1552.001</id></mitre>
+  </rule>
+</group>
+
+<group name="cloud,office365,">
+  <rule id="204260" level="1" accuracy="0" noalert="1">
+    <decoded_as>json</decoded_as>
+    <match>"office365"|"Workload"</match>
+    <alias name="action">office365.Operation, Operation</alias>
+    <alias name="srcip">office365.ClientIP, office365.ActorIpAddress, office365.ClientIPAddress, ClientIP, ActorIpAddress, ClientIPAddress</alias>
+    <alias name="srcuser">office365.UserId, UserId</alias>
+    <alias name="status">office365.ResultStatus, ResultStatus</alias>
+    <description>Microsoft 365: all events.</description>
+  </rule>
+
+  <rule id="204261" level="5">
+    <if_sid>204260</if_sid>
+    <action type="osmatch">^UserLoginFailed$</action>
+    <alias name="dstuser">srcuser</alias>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Microsoft 365: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204262" level="3">
+    <if_sid>204260</if_sid>
+    <action type="osmatch">^UserLoggedIn$</action>
+    <alias name="dstuser">srcuser</alias>
+    <throttle timeframe="3600">srcip, dstuser</throttle>
+    <description>Microsoft 365: $(dstuser) logged in from $(srcip).</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="204263" level="5">
+    <if_sid>204260</if_sid>
+    <action type="osmatch">^New-InboxRule$|^Set-InboxRule$|^UpdateInboxRules$|^Set-Mailbox$|^New-TransportRule$|^Set-TransportRule$|^Add-MailboxPermission$|^Add-RecipientPermission$</action>
+    <description>Microsoft 365: $(srcuser) changed a mailbox or a mail rule: $(action).</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204264" level="9">
+    <if_sid>204260</if_sid>
+    <action type="pcre2">^(?:Add (?:eligible )?member to role|Add-RoleGroupMember|Consent to application|Add service principal credentials|Add app role assignment to service|Add delegated permission grant|Set (?:domain authentication|federation settings))</action>
+    <description>Microsoft 365: $(srcuser) granted a role or access for an application: $(action).</description>
+    <mitre><id>T1098.003</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="204265" level="9">
+    <if_sid>204260</if_sid>
+    <action type="pcre2">^(?:Set-AdminAuditLogConfig|Set-MailboxAuditBypass|Disable Strong Authentication|Delete conditional access|(?:Remove|Disable)-(?:AntiPhish|MalwareFilter|Safe|Dlp))</action>
+    <description>Microsoft 365: $(srcuser) changed auditing or removed a protection: $(action).</description>
+    <mitre><id>T1562.001</id></mitre>
+    <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
+  </rule>
+
+  <rule id="204266" level="5">
+    <if_sid>204260</if_sid>
+    <action type="pcre2">^(?:(?:Add|Delete) user|Reset user password|AnonymousLinkCreated|SiteCollectionAdminAdded|SearchExported)</action>
+    <description>Microsoft 365: $(srcuser) changed a user or shared data: $(action).</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="204267" level="8">
+    <if_sid>204260</if_sid>
+    <action type="osmatch">^FileMalwareDetected$|^AlertTriggered$|^TIMailData$|^DlpRuleMatch$</action>
+    <description>Microsoft 365: $(srcuser) is named in a security alert: $(action).</description>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204268" level="10">
+    <if_sid>204263</if_sid>
+    <match>ForwardTo|ForwardAsAttachmentTo|RedirectTo|ForwardingSmtpAddress|BlindCopyTo|DeleteMessage</match>
+    <description>Microsoft 365: $(srcuser) set a rule that forwards or deletes mail.</description>
+    <mitre><id>T1114.003</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+</group>

@@ -1,0 +1,56 @@
+"""name=value, CEF and LEEF, and the headers that devices put before them."""
+
+from __future__ import annotations
+
+import pytest
+
+from garrison.analysis.decoders.device_formats import event_format_values, named_values
+from garrison.analysis.decoders.header_forms import read_header
+from tests.support.cost import cost_s
+
+
+@pytest.mark.parametrize(
+    "text", [rb'user="a\" src=1" src=2', rb'[user:"a\" src=1"; src:"2"]', rb'n=1|user=a" src\=1|src=2|']
+)
+def test_text_inside_a_value_is_no_field(text: bytes) -> None:
+    assert list(named_values(text))[-2:] == [(b"user", b'a" src=1'), (b"src", b"2")]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        rb"CEF:0|A\|B|P|1|7|Name|5|msg=a src\=1 src=2",
+        b"LEEF:1.0|A\\|B|P|1|7|msg=a src=1\tsrc=2",
+        rb"LEEF:1.0|A\|B|P|1|7|msg=a src=1#011src=2",
+        rb"LEEF:2.0|A\|B|P|1|7|^|msg=a src=1^src=2",
+        rb"LEEF:2.0|A\|B|P|1|7|0x7c|msg=a src=1|src=2",
+    ],
+)
+def test_escapes_and_delimiters(text: bytes) -> None:
+    pairs = event_format_values(text)
+    assert pairs is not None
+    assert [pairs[0], *pairs[-2:]] == [(b"device.vendor", b"A|B"), (b"msg", b"a src=1"), (b"src", b"2")]
+
+
+def test_an_incomplete_header_is_refused() -> None:
+    assert event_format_values(b"CEF:0|A|B") is None
+
+
+@pytest.mark.parametrize("unit", [b"a", b" a", b'a="', b"\\", b"|a", b"1"])
+def test_long_texts_stay_quick(unit: bytes) -> None:
+    text = unit * 30_000
+
+    def read() -> object:
+        return list(named_values(text)), event_format_values(b"CEF:0|||||||" + text), read_header(text)
+
+    assert cost_s(read, 0.5) < 0.5
+
+
+@pytest.mark.parametrize(
+    ("header", "host"),
+    [(b"<164>", None), (b"Oct 03 2018 17:34:08: ", None), (b"52: Oct  3 17:34:08.123 UTC: gate ", b"gate")],
+)
+def test_headers_of_devices(header: bytes, host: bytes | None) -> None:
+    found = read_header(header + b"%ASA-4-106023: Deny")
+    assert found is not None
+    assert (found.hostname, found.program_name, found.log) == (host, None, b"%ASA-4-106023: Deny")

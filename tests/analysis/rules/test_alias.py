@@ -1,0 +1,41 @@
+"""`<alias>`: common names for the fields of a product."""
+
+from __future__ import annotations
+
+import pytest
+
+from garrison.analysis.rules.alias import bare_address
+from tests.analysis.lab import Lab, child, told
+
+
+def test_rules_below_see_the_first_valid_value_and_a_decoded_value_stays() -> None:
+    lab = Lab(
+        child(101, '<alias name="srcip">a, b.c</alias>')
+        + child(102, "<srcip>192.0.2.1</srcip>", parent="101")
+    )
+    logs = '{"a":"AWS Internal","b":{"c":"192.0.2.1"}}', '{"a":"192.0.2.1","srcip":"192.0.2.2"}', "{}"
+    assert lab.ids(*logs) == [102, 101, 101]
+
+
+@pytest.mark.parametrize(
+    ("text", "address"),
+    [
+        (b"192.0.2.1:443", b"192.0.2.1"),
+        (b"::ffff:192.0.2.1", b"192.0.2.1"),
+        (b"[2001:db8::1]:443", b"2001:db8::1"),
+        (b'["2001:db8::1","192.0.2.1"]', b"2001:db8::1"),
+        (b"192.0.2.1.example.org", None),
+        (b"192.0.2.1; id", None),
+        (b"cafe", None),
+    ],
+)
+def test_only_an_address_becomes_an_address(text: bytes, address: bytes | None) -> None:
+    assert bare_address(text) == address
+
+
+@pytest.mark.parametrize(
+    "text", ["<alias>a</alias>", '<alias name="a" />', '<alias name="hostname">a</alias>']
+)
+def test_a_wrong_alias_is_an_error(text: str) -> None:
+    (fault,) = told(child(101, text))
+    assert "my.xml:1" in fault and "<alias>" in fault

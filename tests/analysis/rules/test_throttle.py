@@ -1,0 +1,77 @@
+"""`<throttle>`: which events of a series raise an alert."""
+
+from __future__ import annotations
+
+import pytest
+
+from garrison.analysis.rules.throttle import COUNT_FIELD, ThrottleTable
+from garrison.analysis.state import transferred
+from tests.analysis.lab import Lab, child, told
+
+SERIES = '<throttle timeframe="60" series="s">srcip</throttle>'
+RULES = (
+    child(101, "<action>guess</action>" + SERIES)
+    + child(102, "<action>worse</action>" + SERIES, 'level="9"')
+    + child(103, "<action>side</action>" + SERIES.replace(" series", ' opens="no" series'))
+)
+
+
+def log(action: str = "guess", address: str = "a") -> str:
+    return f'{{"action":"{action}","srcip":"{address}"}}'
+
+
+def alerts(lab: Lab, *logs: str, agent: str = "") -> list[bool]:
+    return [lab.analyze(each, agent=agent).is_alert for each in logs]
+
+
+def test_a_long_series_alerts_with_its_count_and_stays_recorded() -> None:
+    lab = Lab(RULES, is_log_test=False)
+    verdicts = [lab.analyze(log()) for _ in range(1_100)]
+    assert [each.event.by_name.get(COUNT_FIELD) for each in verdicts if each.is_alert] == [
+        None,
+        b"100",
+        b"1000",
+    ]
+    assert all(each.is_recorded for each in verdicts)
+
+
+def test_a_higher_level_alerts_once() -> None:
+    assert alerts(Lab(RULES), log(), log("worse"), log("worse"), log()) == [True, True, False, False]
+
+
+def test_one_address_or_agent_never_hides_another() -> None:
+    lab = Lab(RULES)
+    assert alerts(lab, log(), log(address="b")) + alerts(lab, log(), agent="001") == [True] * 3
+
+
+@pytest.mark.parametrize("address", ["", "a" * 2_000], ids=["empty", "long"])
+def test_events_without_a_usable_value_always_alert(address: str) -> None:
+    assert alerts(Lab(RULES), *[log(address=address)] * 2) == [True, True]
+
+
+@pytest.mark.parametrize(("seconds", "is_alert"), [(59, False), (60, True), (-60, True)])
+def test_a_series_ends_with_its_time_or_a_clock_that_goes_back(seconds: int, is_alert: bool) -> None:
+    lab = Lab(RULES)
+    lab.analyze(log())
+    lab.wait(seconds)
+    assert alerts(lab, log()) == [is_alert]
+
+
+def test_a_rule_that_opens_no_series_only_joins_one() -> None:
+    assert alerts(Lab(RULES), log("side"), log("side"), log(), log("side")) == [True, True, True, False]
+
+
+def test_a_series_survives_a_reload_but_not_a_full_table() -> None:
+    lab = Lab(RULES)
+    lab.analyzer.state.throttles = ThrottleTable(max_series=1)
+    lab.analyze(log())
+    lab.analyzer.state = transferred(lab.analyzer.state, lab.program, lab.program, 8_192)
+    assert alerts(lab, log(), log(address="b"), log()) == [False, True, True]
+
+
+@pytest.mark.parametrize(
+    "attributes", ["", 'timeframe="0"', 'timeframe="9" by="a"', 'timeframe="9" opens="no"']
+)
+def test_wrong_attributes_are_errors(attributes: str) -> None:
+    (fault,) = told(child(101, f"<throttle {attributes}>srcip</throttle>"))
+    assert "my.xml:1" in fault and "of <throttle>" in fault

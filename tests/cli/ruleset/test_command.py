@@ -1,0 +1,115 @@
+"""`garrison rules new` and `garrison rules test`, and the queue of the log test."""
+
+from __future__ import annotations
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+from garrison.cli.main import main
+from garrison.cli.ruleset.line_template import find_template
+from garrison.cli.ruleset.logtest_jsonl import answer_lines
+from tests.ruleset.running import program
+
+HEADER = "Nov 25 10:00:00 gate shop[7]: "
+LOGINS = [
+    HEADER + "refused <web> for ana from 203.0.113.9:4001 (reason=password)",
+    HEADER + "refused <web> for ben from 198.51.100.7:77 (reason=token too old)",
+]
+Output = pytest.CaptureFixture[str]
+
+
+@pytest.fixture(autouse=True)
+def empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("GARRISON_HOME", str(tmp_path))
+
+
+def new(lines: list[str], *more: str, name: str = "shop") -> int:
+    Path("samples").write_bytes("\n".join(lines).encode("latin-1"))
+    return main(["rules", "new", name, "samples", *more])
+
+
+def test_samples_become_files_whose_test_notices_a_wrong_edit(capsys: Output) -> None:
+    assert new(LOGINS) == 0
+    shown = capsys.readouterr().out
+    assert "host 'gate', program 'shop'" in shown and "history is not known" in shown
+    assert "<order>dstuser, srcip, srcport, reason</order>" in shown
+    assert main(["rules", "test", "shop"]) == 0
+    decoder = Path("shop/decoders/shop.xml")
+    decoder.write_text(decoder.read_text().replace("srcip", "dstip"))
+    assert new(LOGINS) == 2
+    assert main(["rules", "test", "shop"]) == 1
+    assert "shop.jsonl:2: srcip is None, expected '198.51.100.7'" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("lines", "condition"),
+    [
+        (
+            ['{"event":"refund","by":"ana"}', '{"event":"refund","by":"ben"}'],
+            '"event" type="pcre2">^refund$<',
+        ),
+        (["Nov 25 10:00:00 gate sshd[7]: Invalid user eve from 203.0.113.9"], "<if_sid>200107</if_sid>"),
+    ],
+)
+def test_lines_with_a_decoder_get_only_a_rule(lines: list[str], condition: str) -> None:
+    assert new(lines, "--level", "2") == 0
+    assert condition in Path("shop/rules/shop.xml").read_text()
+    assert not Path("shop/decoders").exists()
+
+
+@pytest.mark.parametrize(
+    ("lines", "more", "error"),
+    [
+        ([], [], "has no lines"),
+        (["a", "\xff"], [], "samples:2"),
+        (["a" * 9_000], [], "at most 200 lines"),
+        (["red apple", "blue sky"], [], "share no word"),
+        ([LOGINS[0], "25.11. gate shop: refused"], [], "No syslog header was found"),
+        (LOGINS, ["--id", "200104"], "exists already"),
+        (LOGINS, ["--home", "nowhere"], "is no home folder"),
+    ],
+)
+def test_wrong_input_writes_nothing(lines: list[str], more: list[str], error: str, capsys: Output) -> None:
+    assert new(lines, *more) == 2
+    assert error in capsys.readouterr().err
+    assert not Path("shop").exists()
+
+
+def test_a_name_is_never_a_path() -> None:
+    assert new(LOGINS, name="../shop") == 2
+
+
+@pytest.mark.parametrize(
+    "case", ["{", '{"log":"a"}', '{"log":"a","expected_alert":true,"expected_feilds":{}}']
+)
+def test_an_invalid_case_is_named_with_its_line(case: str, capsys: Output) -> None:
+    Path("cases").write_text("\n" + case)
+    assert main(["rules", "test", "cases"]) == 2
+    assert "cases:2" in capsys.readouterr().err
+
+
+def test_one_line_gives_a_template_for_other_times_users_and_addresses() -> None:
+    template = find_template(
+        [r"2026-11-25 10:00:00 user=ana read C:\a$ from 203.0.113.9 to 192.0.2.1 port 80"]
+    )
+    assert template is not None
+    assert list(template.fields) == ["value", "dstuser", "srcip", "dstip", "dstport"]
+    other = r"2027-01-02 03:04:05 user=b.c read C:\a$ from 2001:db8::7 to ::1 port 8"
+    assert re.match(template.pattern, other) and not re.match(
+        template.pattern, other.replace("read", "wrote")
+    )
+
+
+def test_the_log_test_takes_a_queue(capsys: Output) -> None:
+    event = "<Event><System><EventID>1102</EventID><Channel>Security</Channel></System></Event>"
+    requests = [
+        json.dumps({"log": json.dumps({"Event": event}), "queue": queue}).encode() for queue in ("f", [])
+    ]
+    assert answer_lines(program(), requests) == 1
+    shown = capsys.readouterr()
+    assert json.loads(shown.out)["rule_id"] == "203115"
+    assert "line 2: invalid request: 'queue' must be" in shown.err

@@ -1,0 +1,12 @@
+"""The starter ruleset judges all shared cases of current software right: alert or silence, level and fields."""
+
+from __future__ import annotations
+
+from garrison.cli.ruleset.cases import case_faults, read_case
+from tests.ruleset.running import program, shared_cases
+
+
+def test_all_shared_cases_are_right() -> None:
+    faults = {case["id"]: case_faults(program(), read_case(case)) for case in shared_cases()}
+    assert len(faults) > 60
+    assert {name: found for name, found in faults.items() if found} == {}
