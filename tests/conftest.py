@@ -5,12 +5,15 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
 from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
+
+from garrison.ground.garbage import collect_rarely
 
 if sys.dont_write_bytecode:
     # Hundreds of processes are started here. In containers, where Python often may not write beside the sources, each
@@ -33,6 +36,15 @@ settings.load_profile("garrison")
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--rewrite", action="store_true", help="record the output in tests/transcripts again")
+
+
+def pytest_sessionstart() -> None:
+    """Collect garbage as rarely as a node does, because each full collection visits all tests and cached rulesets."""
+    collect_rarely()
+
+
+def pytest_collection_finish() -> None:
+    gc.freeze()
 
 
 @pytest.hookimpl(tryfirst=True)  # before the groups are read

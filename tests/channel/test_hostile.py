@@ -10,8 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.channel import admission_server
-from garrison.channel import peer_log_limit as peer_log_limit
+from garrison.channel import admission_server, peer_log_limit
 from garrison.channel.handover_server import LINGER_FOR_S
 from garrison.ground.tasks import start
 from garrison.registry.model import Agent

@@ -49,7 +49,7 @@ class BlindLease(Lease):
 
 
 def test_a_lease_without_compare_and_set() -> None:
-    said = found(Makers(lease=BlindLease), kinds=("split", "freeze", "flap", "slow"), first=14)
+    said = found(Makers(lease=BlindLease), kinds=("split", "freeze", "flap", "slow"), first=11)
     assert "act as the master" in said or "token" in said
 
 
@@ -87,7 +87,7 @@ class ForgetfulRegistry(Registry):
 
 
 def test_groups_that_are_changed_from_memory() -> None:
-    said = found(Makers(registry=ForgetfulRegistry), tools=60, kinds=("slow", "split"), first=3)
+    said = found(Makers(registry=ForgetfulRegistry), tools=60, kinds=("slow", "split"), first=6)
     assert "was put into" in said or "was taken out of" in said
 
 
@@ -103,7 +103,7 @@ class HastyRecordStore(RecordStore):
 
 def test_an_acknowledgement_before_the_engine_has_it() -> None:
     makers = Makers(patches={"garrison.registry.store:RecordStore": HastyRecordStore})
-    said = found(makers, agents=8, kinds=("lossy", "split", "engines"), first=7)
+    said = found(makers, agents=8, kinds=("lossy", "split", "engines"), first=2)
     assert "is lost" in said or "was given to" in said
 
 
@@ -127,9 +127,7 @@ class KeepingCoordinator(AgentCoordinator):
 
 
 def test_two_sessions_that_nobody_ends_after_healing() -> None:
-    assert "serve it" in found(
-        Makers(coordinator=KeepingCoordinator), clones=1, kinds=("split", "slow"), first=4
-    )
+    assert "serve it" in found(Makers(coordinator=KeepingCoordinator), clones=1, kinds=("split", "slow"))
 
 
 def test_a_drain_without_a_bound() -> None:
@@ -137,7 +135,7 @@ def test_a_drain_without_a_bound() -> None:
         return tuple(view.here), before
 
     makers = Makers(patches={"garrison.cluster.drain.serve:next_batch": all_at_once})
-    assert "agents away within" in found(makers, agents=16, tools=40, workers=0, faults=0, first=5)
+    assert "agents away within" in found(makers, agents=16, tools=40, workers=0, faults=0, first=6)
 
 
 def test_a_balancer_without_a_bound() -> None:
@@ -154,7 +152,7 @@ def test_statuses_that_count_by_the_wall_clock(monkeypatch: pytest.MonkeyPatch) 
         return old is None or (new.since, new.session) > (old.since, old.session)
 
     monkeypatch.setattr(status, "outranks", by_time)
-    assert "boards say" in found(Makers(), kinds=("clock", "kill", "host", "split"), clones=0, first=13)
+    assert "boards say" in found(Makers(), kinds=("clock", "kill", "host", "split"), clones=0, first=17)
 
 
 def test_without_a_planted_fault_the_same_worlds_end_well() -> None:

@@ -281,9 +281,9 @@ def test_reading_stops_while_events_find_no_room(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         agents = [await hub.connect(agent) for agent in CROWD[:4]]
         hub.free.clear()
-        peer_log_limit = os.urandom(3000).hex().encode()
+        filler = os.urandom(3000).hex().encode()
         writes = [
-            start(_send(agent, [b"1:a:%s %d" % (peer_log_limit, n) for n in range(1500)]), name="write")
+            start(_send(agent, [b"1:a:%s %d" % (filler, n) for n in range(1500)]), name="write")
             for agent in agents
         ]
         await until(lambda: hub.arrivals)

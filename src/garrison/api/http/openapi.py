@@ -199,6 +199,15 @@ _PROBLEM: Tree = {
         "title": {"type": "string"},
         "detail": {"type": "string"},
         "remediation": {"type": "string"},
+        "dapi_errors": {
+            "description": "The error by the name of the node that refused the call.",
+            "type": "object",
+            "additionalProperties": {
+                "type": "object",
+                "properties": {"error": {"type": "string"}, "logfile": {"type": "string"}},
+                "required": ["error"],
+            },
+        },
         "error": {"type": "integer"},
     },
     "required": ["title", "detail"],
