@@ -7,7 +7,7 @@ SIMULATIONS ?= 2000
 # Real log lines, where the reference data lies beside the checkout; else the demo makes its own.
 DEMO_LOG := $(wildcard ../shared/logs/OpenSSH_2k.log)
 
-.PHONY: help demo test test-peers chaos losses check format deps lock clean bench-analysis bench-sigma compiled test-compiled bench-compiled
+.PHONY: help demo test test-peers chaos losses check format deps lock clean bench-analysis bench-sigma bench-history compiled test-compiled bench-compiled
 
 help:
 	@echo "make demo          three managers, agents, alerts, a failover: narrated, ends by itself"
@@ -19,6 +19,7 @@ help:
 	@echo "make check         format, lint, strict types, then all tests"
 	@echo "make bench-analysis   events per CPU-second of the analysis, with the reference data beside the checkout"
 	@echo "make bench-sigma   the public Sigma rules on recorded attacks: matches and events per CPU-second"
+	@echo "make bench-history   searches, disk and costs of the history; SCALE=0.1 is smaller, CHDB=PYTHON adds ClickHouse"
 	@echo "make compiled      the analysis as native code in build/compiled, and a wheel of it in dist; needs a C compiler"
 	@echo "make test-compiled, make bench-compiled   the tests of the analysis, and its benchmark, on that form"
 	@echo "make deps          Debian packages for the balancer part (as root)"
@@ -55,6 +56,9 @@ bench-analysis: .venv/.installed
 
 bench-sigma: .venv/.installed
 	@$(PYTHON) -m benchmarks.sigma_rules
+
+bench-history: .venv/.installed
+	@$(PYTHON) -m benchmarks.history $(if $(SCALE),--scale $(SCALE)) $(if $(CHDB),--chdb $(CHDB))
 
 compiled: .venv/.installed
 	@$(PYTHON) scripts/compiled_form.py

@@ -105,7 +105,9 @@ async def _answer(
         headers["content-type"] = route.body.content_type
         body = body or (b"{}" if route.body.content_type == JSON else b"<agent_config/>")
     reply = await node.raw(route.method, path_of(route), query, headers=headers, body=body)
-    return reply.status, json.loads(reply.body) if "json" in reply.content_type else reply.body
+    return reply.status, json.loads(
+        reply.body
+    ) if "json" in reply.content_type and not reply.stream else reply.body
 
 
 def _required(route: Route) -> str:

@@ -6,8 +6,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from garrison.bench.past_alerts import file_name, past_alerts
-from garrison.search.blocks_load import Block, blocks
-from garrison.search.lines import time_of
+from tests.history.written import times_of
 
 NOW = datetime(2026, 11, 25, 12, 0, tzinfo=UTC)
 
@@ -16,9 +15,6 @@ def test_a_search_finds_the_file_and_reads_its_times(tmp_path: Path) -> None:
     path = tmp_path / "alerts" / file_name(NOW)
     path.parent.mkdir(parents=True)
     path.write_bytes(b"".join(past_alerts(100, NOW.timestamp(), 10)))
-    found = list(blocks(tmp_path, NOW.timestamp() - 86400, NOW.timestamp()))
-    lines = [line for block in found if isinstance(block, Block) for line in block.lines.splitlines()]
-    times = [time_of(line) or 0.0 for line in lines]
-    assert len(lines) == 100
-    assert times == sorted(times)
+    times = times_of(tmp_path)
+    assert len(times) == 100
     assert NOW.timestamp() - 86400 < times[0] < times[-1] < NOW.timestamp()

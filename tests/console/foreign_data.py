@@ -15,7 +15,7 @@ from msgspec import structs
 
 from garrison.console.ports import ApiAnswer
 from tests.api.lab import furnish
-from tests.console.pages.test_alerts import ALERT, COUNTED
+from tests.console.pages.test_alerts import ALERT, COUNTED, GROUPED
 from tests.support.api.played import PlayedApi, answer_of, listed, played
 from tests.support.console.pages import Lab
 
@@ -37,6 +37,7 @@ PAGES = (
     "/groups/blue/files/agent.conf",
     f"/files/versions?file=etc/rules/a.xml&version={'a' * 64}",
     "/alerts",
+    "/alerts?kind=events&by=source.ip,user.name",
     "/alerts/chart",
     "/rules",
     "/rules/7",
@@ -208,6 +209,8 @@ def _alerts(word: str) -> dict[str, Any]:
     agents = [{"id": word, "name": word, "count": 4}]
     return {
         "GET /x/v1/alerts": listed(alert, nodes={word: {"matched": 1, "fault": word}}),
+        "GET /x/v1/events": listed(alert, nodes={word: {"matched": 1, "fault": word}}),
+        "GET /x/v1/events/count": {**GROUPED, "groups": [{**GROUPED["groups"][0], "values": [word, word]}]},
         "GET /x/v1/alerts/histogram": {**COUNTED, "rules": rules, "agents": agents},
     }
 

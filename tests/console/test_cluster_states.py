@@ -194,7 +194,7 @@ ASKED = {
 }
 """Pages that ask for something in their address."""
 
-STREAMS = ("/alerts/stream",)
+STREAMS = ("/alerts/stream", "/alerts/export")
 """It ends with its reader only."""
 
 REDIRECTS = ("/agents/selected", "/agents/progress", "/rules/files/new?kind=rules")

@@ -6,12 +6,14 @@ from __future__ import annotations
 import json
 import socket
 import threading
+import time
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
 from garrison.demo.rehearsal import RULE, RULE_ID
+from garrison.history.folder_store import SegmentFolder
 from tests.node.test_api import client_of
 from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import Cluster, cluster
@@ -25,6 +27,10 @@ SYSLOG = """
     <allowed-ips>127.0.0.0/8</allowed-ips>
   </remote>
 </ossec_config>"""
+HISTORY = {
+    "m1": "<history><seal_after>2s</seal_after><copy_from>w2</copy_from></history>",
+    "w2": "<history><seal_after>2s</seal_after></history>",
+}
 OWN_ANALYZER = "garrison.acceptors=1\ngarrison.analyzers=1\n"
 
 
@@ -68,7 +74,11 @@ def three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, d
 
     def hear_syslog(name: str) -> None:
         conf = nodes[name].home / "etc/ossec.conf"
-        conf.write_text(conf.read_text().replace("</ossec_config>", SYSLOG.format(port=ports[name])))
+        conf.write_text(
+            conf.read_text().replace(
+                "</ossec_config>", HISTORY.get(name, "") + SYSLOG.format(port=ports[name])
+            )
+        )
 
     with cluster(folder, start=False, has_api=True) as nodes:
         hear_syslog("m1")
@@ -152,3 +162,28 @@ def test_alerts_of_all_nodes_are_watched_and_found_at_one(three: tuple[Cluster, 
 
     api.put("/security/user/revoke")
     assert reader.has_ended.wait(60), "the stream ends with its token"
+
+
+@pytest.mark.slow
+def test_an_event_is_found_and_exported_after_its_node_has_ended(
+    three: tuple[Cluster, dict[str, int]],
+) -> None:
+    """This test stops a node, so it is the last one here."""
+    nodes, port = three[0], three[1]["w2"]
+    api = client_of(nodes, "m1", first_password(nodes["m1"].home))
+    sent_ms = int(time.time() * 1000)
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        sock.sendto(b"<38>Dec 10 06:55:46 gate shop[7]: a visit of 198.51.100.4", ("127.0.0.1", port))
+    copy = SegmentFolder(nodes["m1"].home / "logs", "events", "w2")
+    nodes.wait(lambda: any(each.last_ms >= sent_ms for each in copy.segments()), what="the copy of the event")
+    counted = api.get("/x/v1/events/count", address="198.51.100.4", by="process.name")["data"]
+    assert [(each["values"], each["count"]) for each in counted["groups"]] == [(["shop"], 1)]
+    nodes["w2"].stop()
+    done = nodes.garrison("m1", "search", "--events", "--node", "w2", "a visit")
+    assert done.returncode == 1 and "198.51.100.4" in done.stdout and "from the copy at m1" in done.stderr
+    url, headers = (
+        f"{api.url}/x/v1/events/export?node=w2&text=visit",
+        {"Authorization": f"Bearer {api.token}"},
+    )
+    assert api.client.get(url, headers=headers).status_code == 400
+    assert api.client.get(f"{url}&partial=true", headers=headers).json()["node"] == "w2"

@@ -117,10 +117,10 @@ def test_omitted_lines_can_be_requested(tmp_path: Path) -> None:
     )
     found = find(tmp_path)
     hits_without_line = [hit for hit in found.hits if hit.line is None]
-    assert len(found.hits) == 30 and 10 < len(hits_without_line) < 20
+    assert len(found.hits) == 30 and 15 < len(hits_without_line) < 25
     again = find(tmp_path, wanted(ids=tuple(hit.id for hit in hits_without_line)))
     assert [hit.id for hit in again.hits] == [hit.id for hit in hits_without_line]
-    assert all(hit.line for hit in again.hits[:10])
+    assert all(hit.line for hit in again.hits[:9])
 
 
 def test_a_line_that_is_too_long_to_travel_is_cut(tmp_path: Path) -> None:

@@ -8,15 +8,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from garrison.history.logs_load import time_ms
+from garrison.history.text import from_engine_text, to_engine_text
 from garrison.search.lines import (
     MAX_DEPTH,
     MAX_SHOWN_BYTES,
     alert_of,
     flattened,
-    from_engine_text,
     shortened,
-    time_of,
-    to_engine_text,
 )
 from tests.search.written import NOON, alert, lines_of
 
@@ -46,12 +45,12 @@ def test_any_bytes_go_through_as_utf_8_and_come_back(lines: bytes) -> None:
     ],
 )
 def test_the_time_stands_at_the_beginning(line: bytes, expected: float | None) -> None:
-    assert time_of(line) == expected
+    assert time_ms(line) == (expected and round(expected * 1000))
 
 
 def test_lines_of_the_writer_are_read() -> None:
     line = lines_of([alert(NOON + 0.5, log=b"\xff")])
-    assert time_of(line) == NOON + 0.5
+    assert time_ms(line) == NOON * 1000 + 500
     assert (alert_of(line) or {})["full_log"] == "\udcff"
 
 

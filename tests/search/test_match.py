@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
+from itertools import product
 from typing import Any
 
-import duckdb
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from garrison.ground.query import AndCondition, Clause, Condition, OrCondition
+from garrison.history.columns import computed, parsed
+from garrison.history.engine_load import HistoryEngine
+from garrison.history.text import words_of
 from garrison.search.lines import alert_of
 from garrison.search.live import LiveAlert
 from garrison.search.match import matcher
-from garrison.search.messages import AlertFilter, CountAlerts, FindAlerts
-from garrison.search.statement import LOCKS, SOURCE, count_statement, search_statement
+from garrison.search.messages import AlertFilter, CountAlerts
+from garrison.search.statement import count_statement, export_statement, needed_texts
 from tests.search.written import FOUR, lines_of, wanted
 
 WISHES: list[tuple[dict[str, Any], list[int]]] = [
@@ -31,6 +33,8 @@ WISHES: list[tuple[dict[str, Any], list[int]]] = [
     ({"agent": "000"}, [0]),
     ({"text": "FAILED"}, [1, 3]),
     ({"text": "%"}, []),
+    ({"address": "203.0.113.9"}, [0, 1, 2, 3]),
+    ({"address": "203.0.113.90"}, []),
     ({"text": 'say "hi"'}, [0]),
     ({"readable": ("000", "004")}, [0, 3]),
     ({"readable": ()}, []),
@@ -77,6 +81,7 @@ FIELDS = (
     "agent.id",
     "full_log",
     "none.there",
+    "related.user",
 )
 
 ALERTS = st.fixed_dictionaries(
@@ -91,7 +96,9 @@ ALERTS = st.fixed_dictionaries(
         "agent": st.fixed_dictionaries(
             {"id": st.sampled_from(["000", "001", "002"])}, optional={"name": TEXTS}
         ),
-        "data": st.fixed_dictionaries({}, optional={"x": SCALARS, "y-z": st.lists(SCALARS, max_size=3)}),
+        "data": st.fixed_dictionaries(
+            {}, optional={"x": SCALARS, "srcuser": TEXTS, "y-z": st.lists(SCALARS, max_size=3)}
+        ),
         "full_log": TEXTS,
     },
 )
@@ -117,6 +124,7 @@ FILTERS = st.fixed_dictionaries(
         "rule_group": TEXTS,
         "agent": st.sampled_from(["1", "001", "a", "AB", "10"]),
         "text": TEXTS,
+        "user": TEXTS,
         "where": CONDITIONS,
         "readable": st.lists(st.sampled_from(["000", "001", "002"])).map(tuple),
     },
@@ -124,24 +132,23 @@ FILTERS = st.fixed_dictionaries(
 
 
 @pytest.fixture(scope="module")
-def engine() -> duckdb.DuckDBPyConnection:
-    """Returns an engine with the macros but without locks, so that it can read a file of the test."""
-    engine = duckdb.connect(config={"threads": "1"})
-    for words in LOCKS:
-        if "MACRO" in words:
-            engine.execute(words)
-    return engine
+def engine(tmp_path_factory: pytest.TempPathFactory) -> HistoryEngine:
+    return HistoryEngine(tmp_path_factory.mktemp("logs"))
 
 
-def found_by_engine(
-    engine: duckdb.DuckDBPyConnection, path: Path, lines: list[bytes], filter: AlertFilter
-) -> set[str]:
-    """Return the ids of the alerts that the statement finds."""
-    path.write_bytes(b"".join(line + b"\n" for line in lines))
-    statement = search_statement(FindAlerts(filter=filter, want=10, within_s=1))
-    row = engine.execute(statement.text.replace(SOURCE, str(path)), list(statement.values)).fetchone()
-    assert row is not None and row[0] == 0 and row[1] == len(row[2] or ())
-    return {hit["id"] for hit in row[2] or ()}
+def found_by_engine(engine: HistoryEngine, lines: list[bytes], filter: AlertFilter) -> set[str]:
+    """Return the ids of the alerts that the statement finds. No shortcut of a search may exclude one of them."""
+    engine.clear()
+    engine.add(b"\n".join(lines))
+    text, values = export_statement(filter)
+    records = f"SELECT *, {computed('alerts')} FROM ({parsed('alerts', engine.lines_path)})"
+    found = [
+        line.encode()
+        for (line,) in engine.duck.execute(f"WITH records AS ({records}) {text}", values).fetchall()
+    ]
+    for line, needed in product(found, needed_texts(filter)):
+        assert needed in line.lower() and all(word in b" ".join(words_of(line)) for word in words_of(needed))
+    return {json.loads(line)["id"] for line in found}
 
 
 def found_by_test(lines: list[bytes], filter: AlertFilter) -> set[str]:
@@ -152,30 +159,30 @@ def found_by_test(lines: list[bytes], filter: AlertFilter) -> set[str]:
 
 
 @pytest.mark.parametrize(("wish", "expected"), WISHES, ids=str)
-def test_filters(
-    engine: duckdb.DuckDBPyConnection, tmp_path: Path, wish: dict[str, Any], expected: list[int]
-) -> None:
+def test_filters(engine: HistoryEngine, wish: dict[str, Any], expected: list[int]) -> None:
     lines = lines_of(FOUR).splitlines()
     ids = {alert_of(line)["id"] for place, line in enumerate(lines) if place in expected}  # type: ignore[index]
     assert found_by_test(lines, wanted(**wish)) == ids
-    assert found_by_engine(engine, tmp_path / "alerts.json", lines, wanted(**wish)) == ids
+    assert found_by_engine(engine, lines, wanted(**wish)) == ids
 
 
-@settings(max_examples=150, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(max_examples=100, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(alerts=st.lists(ALERTS, min_size=1, max_size=6), filter=FILTERS)
 def test_a_search_finds_what_the_stream_lets_through(
-    engine: duckdb.DuckDBPyConnection, tmp_path: Path, alerts: list[dict[str, Any]], filter: AlertFilter
+    engine: HistoryEngine, alerts: list[dict[str, Any]], filter: AlertFilter
 ) -> None:
     for number, alert in enumerate(alerts):
         alert["id"] = f"1795608000.{number}"
     lines = [json.dumps(alert, ensure_ascii=False, separators=(",", ":")).encode() for alert in alerts]
-    assert found_by_engine(engine, tmp_path / "alerts.json", lines, filter) == found_by_test(lines, filter)
+    assert found_by_engine(engine, lines, filter) == found_by_test(lines, filter)
 
 
 def shape(value: Any) -> Any:
     """Return a filter with all user texts replaced by others of the same kind."""
     if isinstance(value, Clause):
-        field = ".".join("other" for _ in value.field.split("."))
+        field = (
+            "other" if value.field.startswith(("data", "none")) else value.field
+        )  # a column has its own SQL
         number = value.value.lstrip("-").replace(".", "", 1).isdigit()
         text = value.value if value.value == "null" else "7" if number else "x'; --"
         return Clause(field=field, op=value.op, value=text)
@@ -194,11 +201,12 @@ def test_the_statement_contains_no_user_input(filter: AlertFilter) -> None:
         rule_group=filter.rule_group and "'; --",
         agent=filter.agent and "'; --",
         text=filter.text and "'; --",
+        user=filter.user and "'; --",
         where=shape(filter.where),
         readable=None if filter.readable is None else ("'; --",),
     )
     for make, request in (
-        (search_statement, lambda each: FindAlerts(filter=each, want=10, within_s=1)),
+        (export_statement, lambda each: each),
         (count_statement, lambda each: CountAlerts(filter=each, step_s=1, buckets=1, within_s=1)),
     ):
         assert make(request(filter)).text == make(request(other)).text

@@ -16,12 +16,12 @@ from garrison.config.home import Home
 from garrison.fabric.dispatcher import Gathered
 from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.clock import Clock
-from garrison.ground.errors import Fault, GarrisonError
+from garrison.ground.errors import Fault
 from garrison.ground.questions import A, Question
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
+from garrison.search.cluster_client import SearchPort
 from garrison.search.live import ListenerBuffer
-from garrison.search.messages import CountAlerts, CountedAlerts, FindAlerts, FoundAlerts
 
 T = TypeVar("T")
 
@@ -150,20 +150,6 @@ class Ruleset(Protocol):
         ...
 
 
-class AlertFiles(Protocol):
-    """The alerts in the files of each node."""
-
-    async def find(self, asked: Mapping[str, FindAlerts]) -> dict[str, FoundAlerts | GarrisonError]:
-        """The newest alerts of each node that match its query, or the node's error."""
-        ...
-
-    async def tally(
-        self, nodes: Sequence[str], asked: CountAlerts
-    ) -> dict[str, CountedAlerts | GarrisonError]:
-        """Alert counts of each node by time, rule and agent, or the node's error."""
-        ...
-
-
 class AlertListener(Protocol):
     """Receives alerts as any node writes them."""
 
@@ -209,6 +195,6 @@ class Api:
     groups: Groups
     cluster: ClusterPort
     ruleset: Ruleset
-    alerts: AlertFiles
+    alerts: SearchPort
     stream: AlertStreamPort
     thread_pool: HeavyWork

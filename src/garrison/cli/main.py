@@ -42,6 +42,14 @@ def _module(name: str) -> SubcommandModule:  # noqa: C901  one case for each com
             from garrison.cli import logtest
 
             return logtest
+        case "search":
+            from garrison.cli.history import search_client
+
+            return search_client
+        case "history":
+            from garrison.cli.history import command as history
+
+            return history
         case "sigma":
             from garrison.cli.sigma import command as sigma
 
@@ -110,6 +118,8 @@ HELP = {
     "check-rules": "check a ruleset and print every error",
     "rules": "make a decoder and a rule from sample lines, and run test cases",
     "logtest": "test which decoder and rule match a log line",
+    "search": "list, count or export the alerts and events of all nodes",
+    "history": "show the history of this node, or import alerts into it",
     "sigma": "convert Sigma rules into rules for the managers",
     "rehearse": "show the alerts that changed rules would have raised in the past",
     "hunt": "search past events for a list of addresses, domains and hashes",

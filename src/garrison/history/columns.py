@@ -145,4 +145,4 @@ def computed(kind: Kind) -> str:
         if kind == "alerts"
         else f"{_EVENT_RECORD} AS record"
     )
-    return f'epoch_ms("@timestamp") AS at_ms, {lists}{own}'
+    return f'epoch_us("@timestamp") // 1000 AS at_ms, {lists}{own}'

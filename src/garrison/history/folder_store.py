@@ -34,6 +34,8 @@ from garrison.history.segments import (
 )
 
 ROOT = "history"
+EXPORT_PREFIX = ".export-"
+"""The beginning of the names of temporary folders."""
 FILE_MODE, FOLDER_MODE = 0o640, 0o750
 
 

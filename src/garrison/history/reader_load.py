@@ -72,22 +72,24 @@ class HistoryReader:
         """Yield batches of events as they arrived, byte for byte and in their order. Times are whole milliseconds."""
         where, values = _agent_condition(agents)
         sql = f'SELECT "event.queue", "event.origin", "event.original", at_ms FROM records WHERE {where}'
-        for rows in self.stream(
-            self.parts, sql + ("" if agents is None else ' ORDER BY "event.sequence"'), values
-        ):
+        order = "" if agents is None else ' ORDER BY "event.sequence"'
+        for rows in filter(None, self.stream(self.parts, sql + order, values)):
             yield [
                 Arrival(queue, from_engine_text(origin), from_engine_text(message), at_ms / 1000)
                 for queue, origin, message, at_ms in rows
             ]
 
     def stream(self, parts: Sequence[HistoryPart], sql: str, values: Sequence[Any]) -> Iterator[list[Row]]:
-        """Yield a large result in batches. No other statement may run meanwhile."""
+        """Yield a large result in batches, with an empty one before each block or segment. No other statement may
+        run meanwhile."""
         for each in parts:
             if all(map(self._is_intact, each.segments)):
                 for part in self.loaded(each):
-                    result = self._execute(part, sql, values)
-                    while rows := result.fetchmany(BATCH_ROWS):
-                        yield rows
+                    yield []
+                    if part.log or part.segments:
+                        result = self._execute(part, sql, values)
+                        while rows := result.fetchmany(BATCH_ROWS):
+                            yield rows
 
     def loaded(self, part: HistoryPart) -> Iterator[HistoryPart]:
         """Yield `part` when `rows` can read it: once if it is sealed, else once for each of its blocks."""
@@ -97,7 +99,12 @@ class HistoryReader:
         engine = self.engine
         create = f"CREATE OR REPLACE TEMP TABLE block AS {parsed(self.folder.kind, engine.lines_path)}"
         try:
-            for block in filter(None, map(self.narrow, part.log.blocks(part.begin, part.end))):
+            for block in map(self.narrow, part.log.blocks(part.begin, part.end)):
+                if not block:
+                    yield part._replace(
+                        log=None
+                    )  # a part without rows, so that the caller can check its time
+                    continue
                 engine.clear()
                 self.damaged += engine.add(block) - engine.duck.execute(create).fetchall()[0][0]
                 yield part
@@ -107,7 +114,7 @@ class HistoryReader:
     def rows(self, part: HistoryPart, sql: str, values: Sequence[Any] = ()) -> list[Row]:
         """Return the rows of a SELECT over one loaded part. Damaged segments are left out and named in `faults`."""
         try:
-            return self._execute(part, sql, values).fetchall()
+            return self._execute(part, sql, values).fetchall() if part.log or part.segments else []
         except duckdb.InterruptException:
             raise
         except (duckdb.Error, UnicodeDecodeError):
@@ -117,15 +124,17 @@ class HistoryReader:
         return self.rows(sealed_part(intact), sql, values) if intact else []
 
     def _execute(self, part: HistoryPart, sql: str, values: Sequence[Any]) -> duckdb.DuckDBPyConnection:
-        source = PARQUET if part.segments else "block"
-        files = [file_list(self.folder.path / each.path for each in part.segments)] if part.segments else []
-        records = (
-            f'SELECT *, {computed(self.folder.kind)} FROM {source} WHERE "@timestamp" >= make_timestamptz(?::BIGINT) '
-            'AND "@timestamp" < make_timestamptz(?::BIGINT)'
+        records = f"SELECT *, {computed(self.folder.kind)} FROM {PARQUET if part.segments else 'block'}"
+        own: list[Any] = (
+            [file_list(self.folder.path / each.path for each in part.segments)] if part.segments else []
         )
+        if part.log or part.first_ms < self._since_ms or part.last_ms >= self._until_ms:
+            records += (
+                ' WHERE "@timestamp" BETWEEN make_timestamptz(?::BIGINT) AND make_timestamptz(?::BIGINT)'
+            )
+            own += [self._since_ms * 1000, self._until_ms * 1000 - 1]
         return self.engine.duck.execute(
-            f"WITH records AS NOT MATERIALIZED ({records}) FROM ({sql})",
-            [*files, self._since_ms * 1000, self._until_ms * 1000, *values],
+            f"WITH records AS NOT MATERIALIZED ({records}) FROM ({sql})", [*own, *values]
         )
 
     def _is_intact(self, segment: Segment) -> bool:

@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import re
 import string
+from contextlib import suppress
+from io import BytesIO
 
 _REPLACEMENT_BASE = 0x10FF00
 _FOREIGN = re.compile("[\udc80-\udcff\U0010ff80-\U0010ffff]+")
@@ -19,9 +21,10 @@ _LETTERS = bytes(byte | 0x20 if chr(byte) in string.ascii_letters else 0x20 for 
 
 def to_engine_text(lines: bytes) -> bytes:
     """Return the lines as valid UTF-8."""
-    if lines.isascii():
-        return lines
-    return b"\n".join([line if line.isascii() else _valid(line) for line in lines.split(b"\n")])
+    with suppress(UnicodeDecodeError):
+        if b"\xf4" not in lines and (lines.isascii() or lines.decode()):
+            return lines
+    return b"".join([line if line.isascii() else _valid(line) for line in BytesIO(lines)])
 
 
 def _valid(line: bytes) -> bytes:
@@ -54,5 +57,5 @@ def words_of(lines: bytes) -> set[bytes]:
     If a line contains a text, each word of the text is part of a word of the line. Without digits most lines are
     equal, so few of them must be split.
     """
-    different = set(lines.translate(None, _DIGITS).split(b"\n"))
+    different = set(BytesIO(lines.translate(None, _DIGITS)))
     return set(b" ".join(different).translate(_LETTERS).split())

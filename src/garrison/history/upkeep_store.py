@@ -11,10 +11,11 @@ from pathlib import Path
 from garrison.alerts.rotation import EVENT_SPOOL
 from garrison.config.model import HistoryConfig
 from garrison.ground.errors import StoreError
-from garrison.history.folder_store import SegmentFolder, all_folders, locked
+from garrison.history.folder_store import EXPORT_PREFIX, ROOT, SegmentFolder, all_folders, locked
 from garrison.history.logs_load import STREAMS, SourceLogFile, log_paths, read_log
 from garrison.history.retention import StoredFile, expired
 from garrison.history.segments import (
+    DAY_MS,
     GONE,
     KINDS,
     MAX_SEGMENT_BYTES,
@@ -107,6 +108,10 @@ def tidy(logs: Path, config: HistoryConfig, now_ms: int) -> None:
     """Delete replaced files, then the files beyond the limits, and log the latter. Raises `OSError`."""
     if not config.keeps_events:
         (logs / EVENT_SPOOL.link_path).unlink(missing_ok=True)
+    for path in (logs / ROOT).glob(f"{EXPORT_PREFIX}*/"):  # left by a killed process
+        with suppress(FileNotFoundError, NotADirectoryError):
+            if now_ms - path.stat().st_mtime * 1000 > DAY_MS:
+                shutil.rmtree(path)
     surveys = [FolderSurvey(folder, now_ms) for folder in all_folders(logs)]
     with locked(logs, fcntl.LOCK_EX | fcntl.LOCK_NB) as has_no_reader:
         for survey in surveys if has_no_reader else ():

@@ -224,7 +224,9 @@ class Node:
     history_copies: LazyPart[HistoryCopies] = LazyPart(
         lambda node: HistoryCopies(node.link, node.home.logs, node.config.history, node.clock)
     )
-    alert_search: LazyPart[AlertSearch] = LazyPart(lambda node: AlertSearch(node.link, node.home.logs))
+    alert_search: LazyPart[AlertSearch] = LazyPart(
+        lambda node: AlertSearch(node.link, node.home.logs, lambda: node.status.searched_nodes())
+    )
     alert_stream: LazyPart[AlertStream] = LazyPart(lambda node: node.analysis.make_alert_stream(node.link))
 
     @property
@@ -261,7 +263,7 @@ class Node:
     def _serve_commands(self) -> None:
         """Offer the commands of all parts to tools, the API and other nodes."""
         deps = self.command_deps
-        self.dispatcher.add(*make_command_sets(self, deps), self.history_copies)
+        self.dispatcher.add(*make_command_sets(self, deps), self.history_copies, self.alert_search)
         self.api: ApiPart | None = make_api(self, deps)
         self.control = ControlServer(
             self.home.control_socket, self.dispatcher.served(Via.SOCKET), self.journal.run

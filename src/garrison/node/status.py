@@ -14,6 +14,8 @@ from garrison.ground import version
 from garrison.ground.garbage import ConnectionWaves, freeze
 from garrison.pipeline.event_counts_store import REPORTED, KillLoss
 from garrison.registry.statuses.model import by_state
+from garrison.search.cluster_client import down_text
+from garrison.search.cluster_serve import SearchedNodes
 
 if TYPE_CHECKING:
     from garrison.node.assemble import Node
@@ -54,12 +56,19 @@ class NodeStatus:
         node.event_counts.note(REPORTED, self._lost_events())
         if (kept := node.registry.kept()) != node.presence.node_info().kept_agents:
             node.presence.change(kept_agents=kept)
+        node.presence.change(history_since=int(min(filter(None, node.history.since.values()), default=0)))
         self._alerts_per_s = self._alert_rate.feed(node.analysis.pipeline.alerts, node.clock.monotonic())
         at = node.clock.now().timestamp()
         if self.history.is_due(at):
             self.history.note(self._reading(), at)
         if node.is_ready and node.agents is not None and self._waves.is_over(self._connected()):
             freeze()
+
+    def searched_nodes(self) -> SearchedNodes:
+        """Return the nodes of a search."""
+        absent = self._node.known_nodes.absent()
+        missing = {each.name: down_text(each.name, each.history_since, each.left_at) for each in absent}
+        return SearchedNodes([each.name for each in self._node.presence.nodes()], missing)
 
     def _lost_events(self) -> int:
         """Return the events that were lost with child processes since the node's start."""
@@ -104,6 +113,8 @@ class NodeStatus:
             problems=tuple(status.problems),
             alarms=tuple(status.alarms),
             outputs=tuple(status.outputs),
+            alerts_since=int(node.history.since["alerts"]),
+            events_since=int(node.history.since["events"]),
             open_enroll_port=node.config.auth.port if node.config.auth.is_open else 0,
         )
 

@@ -1,69 +1,95 @@
-"""Searches over several nodes: each node searches its own files, and the asking node merges the replies."""
+"""Carries search requests between tools and nodes.
+
+The questions hold the encoded messages of `messages`, because those are compressed and refuse unknown members.
+"""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TypeVar
+from typing import Annotated
 
+from msgspec import Struct
+
+from garrison.fabric.dispatcher import ask_over, handler
 from garrison.fabric.link import ClusterLink
-from garrison.ground.errors import FabricError, GarrisonError, PeerError
-from garrison.search.messages import (
-    CountAlerts,
-    CountedAlerts,
-    FindAlerts,
-    FoundAlerts,
-    SearchRequest,
-    decode_reply,
-    encode_request,
-)
+from garrison.ground.errors import PeerError, Refused
+from garrison.ground.questions import Question, Via, row, text_limit
+from garrison.search.messages import SEARCH_S, SearchRequest, SearchResult, decode_reply, encode_request
 from garrison.search.search_serve import QUEUE_TIMEOUT_S, START_TIMEOUT_S, SearchService
 
-CALL = "alerts"
+REPLY_WITHIN_S = SEARCH_S + QUEUE_TIMEOUT_S + START_TIMEOUT_S
 
-T = TypeVar("T", FoundAlerts, CountedAlerts)
+
+class EncodedReply(Struct, frozen=True):
+    """The bytes of a `SearchReply`."""
+
+    reply: bytes
+
+
+class SearchedNodes(Struct, frozen=True):
+    """The nodes that run, and a sentence about each node that is down."""
+
+    live: list[str]
+    missing: Mapping[str, str]
+
+
+@row("search", Via.CALL, REPLY_WITHIN_S)
+class SearchHistory(Question[EncodedReply], frozen=True):
+    """Runs an encoded `SearchRequest` on the asked node."""
+
+    request: bytes
+
+
+@row("search_node", Via.SOCKET)
+class SearchNode(Question[EncodedReply], frozen=True):
+    """Runs an encoded `SearchRequest` on `node`."""
+
+    node: Annotated[str, text_limit(128)]
+    request: bytes
+
+
+@row("searched_nodes", Via.SOCKET)
+class ListSearchedNodes(Question[SearchedNodes], frozen=True):
+    """Lists the nodes of a search."""
+
+
+def result_of(answer: EncodedReply) -> SearchResult:
+    """Return the decoded reply; `Refused` has the reason of a search that failed."""
+    try:
+        return decode_reply(answer.reply, SearchResult)
+    except PeerError as error:
+        raise Refused(error.reason) from error
 
 
 class AlertSearch:
-    """See `garrison.api.ports.AlertFiles`. Every node replies, also one without an API."""
+    """See `cluster_client.SearchPort`. Every node replies, also one without an API."""
 
-    def __init__(self, link: ClusterLink, logs: Path) -> None:
+    def __init__(self, link: ClusterLink, logs: Path, nodes: Callable[[], SearchedNodes]) -> None:
+        self.logs = logs
         self._link = link
+        self._nodes = nodes
         self._searches = SearchService(logs)
-        link.serve(CALL, self._searches.answer)
         self.run = self._searches.run
 
-    async def find(self, requests: Mapping[str, FindAlerts]) -> dict[str, FoundAlerts | GarrisonError]:
-        """Return the newest alerts of each node, or its error."""
-        return await self._ask_all(requests, FoundAlerts)
+    async def ask(self, node: str, request: SearchRequest) -> SearchResult:
+        """Return the reply of a node."""
+        return result_of(
+            await self._forward(SearchNode(node, await asyncio.to_thread(encode_request, request)))
+        )
 
-    async def tally(
-        self, nodes: Sequence[str], request: CountAlerts
-    ) -> dict[str, CountedAlerts | GarrisonError]:
-        """Return the counts of each node, or its error."""
-        return await self._ask_all(dict.fromkeys(nodes, request), CountedAlerts)
+    @handler
+    async def _search(self, asked: SearchHistory) -> EncodedReply:
+        return EncodedReply(await self._searches.answer(asked.request))
 
-    async def _ask_all(
-        self, requests: Mapping[str, FindAlerts] | Mapping[str, CountAlerts], wanted: type[T]
-    ) -> dict[str, T | GarrisonError]:
-        async def one(node: str, request: SearchRequest) -> T | GarrisonError:
-            try:
-                return await self._ask(node, request, wanted)
-            except GarrisonError as error:
-                return error
+    @handler
+    async def _forward(self, asked: SearchNode) -> EncodedReply:
+        question = SearchHistory(asked.request)
+        if asked.node == self._link.node_name:
+            return await self._search(question)
+        return await ask_over(self._link, asked.node, question)
 
-        found = await asyncio.gather(*(one(node, request) for node, request in requests.items()))
-        return dict(zip(requests, found, strict=True))
-
-    async def _ask(self, node: str, request: SearchRequest, wanted: type[T]) -> T:
-        data = await asyncio.to_thread(encode_request, request)
-        if node == self._link.node_name:
-            reply = await self._searches.answer(data)
-        else:
-            within_s = request.within_s + QUEUE_TIMEOUT_S + START_TIMEOUT_S
-            reply = await self._link.call(node, CALL, data, within_s)
-        try:
-            return decode_reply(reply, wanted)
-        except PeerError as error:
-            raise FabricError(error.reason) from error
+    @handler
+    async def _list(self, asked: ListSearchedNodes) -> SearchedNodes:
+        return self._nodes()

@@ -1,28 +1,19 @@
-"""Converts alert lines for the search engine, which accepts only UTF-8. Pure.
-
-A log can contain any bytes, and its alert keeps them. Invalid bytes 80 to FF become the unused characters U+10FF80 to
-U+10FFFF for the engine, and are converted back afterwards. If a log contains such a character itself, its four bytes are
-converted in the same way.
-"""
+"""Decodes and shortens the lines of alerts and events, which can contain any bytes. Pure."""
 
 from __future__ import annotations
 
 import json
 import re
-from datetime import datetime
 from typing import Any
 
 import orjson
 
 from garrison.alerts.json_text import encode_json
+from garrison.alerts.record import NestedFields
+from garrison.history.segments import Kind
+from garrison.history.text import from_engine_text
 
-_REPLACEMENT_BASE = 0x10FF00
-_FOREIGN = re.compile("[\udc80-\udcff\U0010ff80-\U0010ffff]+")
-_REPLACEMENTS = re.compile("[\U0010ff80-\U0010ffff]+")
 _TOKENS = re.compile(rb'"(?:[^"\\]|\\.)*"|[\[\]{}]', re.DOTALL)
-_HEAD = re.compile(rb'\{"timestamp":"([0-9T:.+\-]{23,32})"')
-MAX_LINE_BYTES = 16 << 20
-"""Longer lines are ignored. Half may ignore alerts with very large fields; twice takes more memory for one line."""
 MAX_DEPTH = 100
 """Levels of nesting. Half returns more members as text; twice may exceed the limits of JSON readers."""
 MAX_SHOWN_BYTES = 200_000
@@ -32,35 +23,17 @@ _MAX_SHOWN_TEXT = 2_000
 _ALWAYS_SHOWN = ("timestamp", "rule", "agent", "manager", "id", "cluster", "location")
 
 
-def to_engine_text(lines: bytes) -> bytes:
-    """Return the lines as valid UTF-8."""
-    if lines.isascii():
-        return lines
-    return _FOREIGN.sub(_to_replacements, lines.decode("utf-8", "surrogateescape")).encode()
-
-
-def _to_replacements(found: re.Match[str]) -> str:
-    return "".join(chr(_REPLACEMENT_BASE + byte) for byte in found[0].encode("utf-8", "surrogateescape"))
-
-
-def from_engine_text(text: str) -> bytes:
-    """Return the original bytes of a text from `to_engine_text`."""
-    return _REPLACEMENTS.sub(_to_bytes, text).encode("utf-8", "surrogateescape")
-
-
-def _to_bytes(found: re.Match[str]) -> str:
-    return bytes(ord(char) - _REPLACEMENT_BASE for char in found[0]).decode("utf-8", "surrogateescape")
-
-
-def time_of(line: bytes) -> float | None:
-    """Return the alert's time in seconds since 1970, from the beginning of its line; None if there is none."""
-    found = _HEAD.match(line)
-    if found is None:
-        return None
-    try:
-        return datetime.fromisoformat(found[1].decode("ascii")).timestamp()
-    except (ValueError, OverflowError):
-        return None
+def record_line(record: str, kind: Kind) -> bytes:
+    """Return the line of a stored record. The dotted fields of an event are nested as those of an alert."""
+    line = from_engine_text(record)
+    event = alert_of(line) if kind == "events" and '"data":{' in record else None
+    if event is None or not isinstance(event.get("data"), dict):
+        return line
+    nested = NestedFields()
+    for name, value in event.pop("data").items():
+        nested.add(name, value)
+    is_file_event = nested.members.keys() == {"syscheck"}
+    return encode_json(event | (nested.members if is_file_event else {"data": nested.members}))
 
 
 def alert_of(line: bytes) -> dict[str, Any] | None:

@@ -32,6 +32,10 @@ def matcher(wanted: AlertFilter) -> Test:
     if wanted.readable is not None:
         ids = frozenset(wanted.readable)
         tests.append(lambda alert, line: agent_of(alert) in ids)
+    if wanted.address:
+        tests.append(lambda alert, line: wanted.address.lower() in _lowered(alert, "related.ip"))
+    if wanted.user:
+        tests.append(lambda alert, line: wanted.user.lower() in _lowered(alert, "related.user"))
     if wanted.text:
         text = escaped_text(wanted.text).lower()
         tests.append(lambda alert, line: text in line)

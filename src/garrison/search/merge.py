@@ -5,7 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from garrison.search.messages import AgentCount, CountedAlerts, FoundAlerts, Hit, RuleCount
+from garrison.search.messages import (
+    AgentCount,
+    CountedAlerts,
+    CountedValues,
+    FoundAlerts,
+    Hit,
+    RuleCount,
+    ValueCount,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,3 +100,28 @@ def top_agents(counted: Iterable[CountedAlerts], most: int) -> list[AgentCount]:
         count = agent.count + (known.count if known is not None else 0)
         found[agent.id] = AgentCount(agent.id, agent.name, count)
     return sorted(found.values(), key=lambda agent: (-agent.count, agent.id))[:most]
+
+
+def add_values(groups: Iterable[ValueCount]) -> list[ValueCount]:
+    """Return the sums of equal groups, the most frequent first."""
+    found: dict[tuple[str, ...], ValueCount] = {}
+    for each in groups:
+        if (known := found.get(each.values)) is not None:
+            first_ms, last_ms = min(known.first_ms, each.first_ms), max(known.last_ms, each.last_ms)
+            each = ValueCount(each.values, known.count + each.count, first_ms, last_ms)
+        found[each.values] = each
+    return sorted(found.values(), key=lambda each: (-each.count, each.values))
+
+
+def top_values(counted: Sequence[CountedValues], limit: int) -> CountedValues:
+    """Return the most frequent groups of all nodes. A count is inexact when a node with more groups did not send its."""
+    groups = add_values(group for each in counted for group in each.groups)
+    shown = {group.values for group in groups[:limit]}
+    return CountedValues(
+        groups=tuple(groups[:limit]),
+        has_more=len(groups) > limit or any(each.has_more for each in counted),
+        is_exact=all(
+            each.is_exact and (not each.has_more or shown <= {group.values for group in each.groups})
+            for each in counted
+        ),
+    )

@@ -13,6 +13,7 @@ from msgspec import Meta, Struct
 
 from garrison.ground.errors import PeerError
 from garrison.ground.query import Clause, Condition
+from garrison.history.segments import Kind
 
 MAX_HITS = 10_000
 """Alerts that a list can show by pages. Half ends lists earlier; twice takes more memory for each search."""
@@ -23,14 +24,23 @@ MAX_BUCKETS = 200
 MAX_ROWS = 1_000
 """Rules, and agents, in one reply with counts. Half may miss one that is frequent over all nodes; twice makes replies
 larger."""
-MAX_ANSWER_BYTES = 900_000
+MAX_ANSWER_BYTES = 600_000
 """Size of the lines in one reply, which is a single message. Half needs more requests; twice exceeds the message
 limit."""
 MAX_DEPTH = 20
 """Levels of nested conditions. Half refuses more complex filters; twice lets a hostile filter use more stack."""
 MAX_REQUEST_BYTES = 16 << 20
 """Half may refuse a user with very many readable agents; twice lets a hostile request take more memory."""
+SEARCH_S = 20.0
+"""Time of a node for one search. Half finds less in a long history; twice holds the caller and the processor longer."""
+MAX_FIELDS = 4
+"""Fields of one count. Half answers fewer questions; twice makes far more groups."""
+LENGTH_BYTES = 4
+FIELD = r"[A-Za-z0-9_]+(?:[.\-][A-Za-z0-9_]+)*"
 
+FieldName = Annotated[str, Meta(pattern=rf"^{FIELD}\Z", max_length=256)]
+Seconds = Annotated[float, Meta(gt=0, le=120)]
+Moment = Annotated[float, Meta(ge=0, le=1e12)]
 Text = Annotated[str, Meta(max_length=4096)]
 Id = Annotated[str, Meta(max_length=64)]
 Count = Annotated[int, Meta(ge=0)]
@@ -41,10 +51,15 @@ class SearchMessage(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
 
 
 class AlertFilter(SearchMessage, frozen=True, kw_only=True):
-    """Selects alerts. Times are seconds since 1970; an empty text accepts all."""
+    """Selects alerts or events. Times are seconds since 1970; an empty text accepts all."""
 
-    since: float
-    until: float
+    since: Moment
+    until: Moment
+    kind: Kind = "alerts"
+    owner: Annotated[str, Meta(max_length=128)] = ""
+    """The node whose copy is searched; empty for the asked node's own history."""
+    address: Annotated[str, Meta(pattern=r"^[0-9A-Fa-f:.]{0,45}\Z")] = ""
+    user: Text = ""
     least_level: Annotated[int, Meta(ge=0, le=99)] = 0
     rule: Id = ""
     rule_group: Text = ""
@@ -66,7 +81,7 @@ class FindAlerts(SearchMessage, frozen=True, kw_only=True, tag="find"):
     want: Annotated[int, Meta(ge=1, le=MAX_HITS)]
     has_lines: bool = True
     """False to get only ids and times."""
-    within_s: Annotated[float, Meta(gt=0, le=120)]
+    within_s: Seconds = SEARCH_S
 
 
 class CountAlerts(SearchMessage, frozen=True, kw_only=True, tag="tally"):
@@ -75,10 +90,26 @@ class CountAlerts(SearchMessage, frozen=True, kw_only=True, tag="tally"):
     filter: AlertFilter
     step_s: Annotated[float, Meta(gt=0)]
     buckets: Annotated[int, Meta(ge=1, le=MAX_BUCKETS)]
-    within_s: Annotated[float, Meta(gt=0, le=120)]
+    within_s: Seconds = SEARCH_S
 
 
-SearchRequest = FindAlerts | CountAlerts
+class CountValues(SearchMessage, frozen=True, kw_only=True, tag="count"):
+    """Requests the most frequent values of the fields `by`. The reply is `CountedValues`."""
+
+    filter: AlertFilter
+    by: Annotated[tuple[FieldName, ...], Meta(min_length=1, max_length=MAX_FIELDS)]
+    within_s: Seconds = SEARCH_S
+
+
+class ExportRecords(SearchMessage, frozen=True, kw_only=True, tag="export"):
+    """Begins an export, or continues the one with `token`. The reply is the next `ExportPiece`."""
+
+    filter: AlertFilter
+    token: Id = ""
+    within_s: Seconds = SEARCH_S
+
+
+SearchRequest = FindAlerts | CountAlerts | CountValues | ExportRecords
 
 
 class Hit(SearchMessage, frozen=True, array_like=True):
@@ -98,11 +129,14 @@ class Hit(SearchMessage, frozen=True, array_like=True):
 class SearchResult(SearchMessage, frozen=True, kw_only=True):
     """Common fields of all results.
 
-    `reached`: the search covered all alerts since this time; later than `since` after a timeout.
+    `reached`: the search covered all alerts since this time; later than `since` at a limit of time or memory.
     """
 
-    reached: float
-    damaged: Count
+    reached: Moment = 0.0
+    lacks_memory: bool = False
+    copied_until_ms: Count = 0
+    """The time of the newest record in a searched copy."""
+    damaged: Count = 0
     """Number of lines that are not alerts."""
     faults: tuple[Text, ...] = ()
     """Files that could not be read completely, with the reason."""
@@ -141,6 +175,37 @@ class CountedAlerts(SearchResult, frozen=True, kw_only=True, tag="tallied"):
     rules: Annotated[tuple[RuleCount, ...], Meta(max_length=MAX_ROWS)]
     agents: Annotated[tuple[AgentCount, ...], Meta(max_length=MAX_ROWS)]
 
+    @property
+    def matched(self) -> int:
+        """The number of all matches."""
+        return sum(self.low) + sum(self.medium) + sum(self.high)
+
+
+class ValueCount(SearchMessage, frozen=True, array_like=True):
+    """The records with these values; a missing value is an empty text."""
+
+    values: Annotated[tuple[Text, ...], Meta(max_length=MAX_FIELDS)]
+    count: Count
+    first_ms: Count
+    last_ms: Count
+
+
+class CountedValues(SearchResult, frozen=True, kw_only=True, tag="counted"):
+    """The most frequent groups. Without `is_exact` there were too many groups, and counts may be too low."""
+
+    matched: Count = 0
+    groups: Annotated[tuple[ValueCount, ...], Meta(max_length=MAX_ROWS)] = ()
+    has_more: bool = False
+    is_exact: bool = True
+
+
+class ExportPiece(SearchResult, frozen=True, kw_only=True, tag="piece"):
+    """The next bytes of JSON lines; a line may continue in the next piece."""
+
+    data: bytes = b""
+    token: Id = ""
+    is_last: bool = False
+
 
 class SearchFailure(SearchMessage, frozen=True, kw_only=True, tag="failed"):
     """The search failed; `reason` is for the user."""
@@ -148,12 +213,17 @@ class SearchFailure(SearchMessage, frozen=True, kw_only=True, tag="failed"):
     reason: Text
 
 
-SearchReply = FoundAlerts | CountedAlerts | SearchFailure
+SearchReply = FoundAlerts | CountedAlerts | CountedValues | ExportPiece | SearchFailure
 
 T = TypeVar("T")
 _encode = msgspec.msgpack.Encoder().encode
 _decode_request = msgspec.msgpack.Decoder(SearchRequest).decode
 _decode_reply = msgspec.msgpack.Decoder(SearchReply).decode
+
+
+def framed(data: bytes) -> bytes:
+    """Return the data after its length, for a pipe to or from a child process."""
+    return len(data).to_bytes(LENGTH_BYTES) + data
 
 
 def encode_request(request: SearchRequest) -> bytes:

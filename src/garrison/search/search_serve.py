@@ -9,17 +9,29 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+import secrets
 import signal
 import socket
 import sys
 from asyncio.subprocess import Process
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+
+from msgspec.structs import replace
 
 from garrison.ground.errors import FabricError, PeerError, Refused
 from garrison.ground.processes import die_with_parent
 from garrison.ground.tasks import Stop
-from garrison.search.messages import decode_request
+from garrison.history.folder_store import SegmentFolder
+from garrison.search.messages import (
+    LENGTH_BYTES,
+    ExportPiece,
+    ExportRecords,
+    decode_reply,
+    decode_request,
+    encode_reply,
+)
 
 MODULE = "garrison.search.engine_serve"
 MAX_AT_ONCE = 2
@@ -34,6 +46,11 @@ START_TIMEOUT_S = 15.0
 report of a search that hangs."""
 MAX_REPLY_BYTES = 2 << 20
 """Half may refuse a reply with many counts; twice lets a faulty child take more memory."""
+MAX_EXPORTS = 3
+"""Exports at once. Half lets one canceled download block the others; twice takes more memory from the node."""
+EXPORT_IDLE_S = 60.0
+"""An export ends after this time without a request. Half ends slow downloads; twice lets canceled ones block for
+longer."""
 BUSY = 6001
 """The error code that asks callers to repeat the request later."""
 
@@ -48,13 +65,34 @@ class _ForkServer:
     link: socket.socket
 
 
+@dataclass(frozen=True, slots=True)
+class _SearchChild:
+    """The process of one request."""
+
+    pid: int
+    reader: asyncio.StreamReader
+    writer: asyncio.StreamWriter
+
+    async def reply(self) -> bytes:
+        """Return the next reply; kill the child when the request is canceled or the reply is too long."""
+        try:
+            return await read_frame(self.reader, MAX_REPLY_BYTES)
+        except BaseException:
+            if not self.reader.at_eof():
+                with suppress(ProcessLookupError):
+                    os.kill(self.pid, signal.SIGKILL)
+            raise
+
+
 class SearchService:
-    """Searches the alerts below `logs`."""
+    """Searches the history below `logs`."""
 
     def __init__(self, logs: Path) -> None:
         self._logs = logs
         self._slots = asyncio.Semaphore(MAX_AT_ONCE)
         self._waiting = 0
+        self._exports: dict[str, tuple[_SearchChild, asyncio.TimerHandle]] = {}
+        self._exporting = 0
         self._starting = asyncio.Lock()
         self._fork_server: _ForkServer | None = None
 
@@ -66,7 +104,9 @@ class SearchService:
             await self.end()
 
     async def end(self) -> None:
-        """End the fork server."""
+        """End the exports and the fork server."""
+        for token in list(self._exports):
+            self._resume(token).writer.close()
         fork_server, self._fork_server = self._fork_server, None
         if fork_server is not None:
             fork_server.link.close()
@@ -83,14 +123,58 @@ class SearchService:
             request = decode_request(data)
         except PeerError as error:
             raise Refused(error.reason) from error
-        await self._wait_for_slot()
+        wanted = request.filter
+        if wanted.owner and not os.path.isdir(SegmentFolder(self._logs, wanted.kind, wanted.owner).path):  # noqa: PTH112
+            raise Refused("this node has no such copy")
         try:
-            async with asyncio.timeout(request.within_s + START_TIMEOUT_S):
-                return await self._ask_child(data)
+            if isinstance(request, ExportRecords):
+                async with asyncio.timeout(request.within_s + START_TIMEOUT_S):
+                    return await self._export(request.token, data)
+            return await self._search(data, request.within_s)
         except TimeoutError as error:
             raise FabricError("the search took too long and was stopped") from error
+
+    async def _search(self, data: bytes, within_s: float) -> bytes:
+        await self._wait_for_slot()
+        try:
+            async with asyncio.timeout(within_s + START_TIMEOUT_S):
+                child = await self._child_for(data)
+                try:
+                    return await child.reply()
+                finally:
+                    child.writer.close()
         finally:
             self._slots.release()
+
+    async def _export(self, token: str, data: bytes) -> bytes:
+        """Return the next piece. Each token works once, so that a repeated request cannot skip a piece unnoticed."""
+        if token and token not in self._exports:
+            raise Refused("the export has ended, because it was not read in time")
+        if not token and len(self._exports) + self._exporting >= MAX_EXPORTS:
+            raise Refused("too many exports run on this node: try again in a minute", BUSY)
+        self._exporting += 1
+        child, following = None, secrets.token_hex(16)
+        try:
+            child = self._resume(token) if token else await self._child_for(data)
+            piece = decode_reply(await child.reply(), ExportPiece)
+            if not piece.is_last:
+                loop = asyncio.get_running_loop()
+                self._exports[following] = (
+                    child,
+                    loop.call_later(EXPORT_IDLE_S, lambda: self._resume(following).writer.close()),
+                )
+            return encode_reply(replace(piece, token=following))
+        except PeerError as error:
+            raise Refused(error.reason) from error
+        finally:
+            self._exporting -= 1
+            if child is not None and following not in self._exports:
+                child.writer.close()
+
+    def _resume(self, token: str) -> _SearchChild:
+        child, timer = self._exports.pop(token)
+        timer.cancel()
+        return child
 
     async def _wait_for_slot(self) -> None:
         if self._waiting >= MAX_WAITING:
@@ -104,19 +188,21 @@ class SearchService:
         finally:
             self._waiting -= 1
 
-    async def _ask_child(self, data: bytes) -> bytes:
-        """Return the child's reply. Tries twice, because an idle fork server may exit at this moment."""
+    async def _child_for(self, data: bytes) -> _SearchChild:
+        """Return a child that has the request. Tries twice, because an idle fork server may exit at this moment."""
         for _ in range(2):
             reader, writer = await self._connected()
+            child = b""
             try:
                 writer.write(data)
                 writer.write_eof()
                 if child := await reader.readline():
-                    return await _reply_of(int(child), reader)
+                    return _SearchChild(int(child), reader, writer)
             except ConnectionError:
                 pass
             finally:
-                writer.close()
+                if not child:
+                    writer.close()
             await self.end()
         log.error("The process that searches alerts exits immediately.")
         raise FabricError("the process that searches alerts exits immediately")
@@ -150,19 +236,13 @@ class SearchService:
         return _ForkServer(process, mine)
 
 
-async def _reply_of(child: int, reader: asyncio.StreamReader) -> bytes:
-    """Return all output of the child; kill the child when the request is canceled or the reply is too long."""
-    reply, is_complete = bytearray(), False
+async def read_frame(reader: asyncio.StreamReader, max_bytes: int) -> bytes:
+    """Return the data of a child's next frame. Raises `FabricError`."""
     try:
-        while piece := await reader.read(1 << 16):
-            reply += piece
-            if len(reply) > MAX_REPLY_BYTES:
-                raise FabricError("the reply of the search is too long")
-        is_complete = True
-    finally:
-        if not is_complete:
-            os.kill(child, signal.SIGKILL)
-    if not reply:
+        size = int.from_bytes(await reader.readexactly(LENGTH_BYTES))
+        if size > max_bytes:
+            raise FabricError("the reply of the search is too long")
+        return await reader.readexactly(size)
+    except (asyncio.IncompleteReadError, ConnectionError) as error:
         log.error("A search ended without a reply.")
-        raise FabricError("the search ended without a reply")
-    return bytes(reply)
+        raise FabricError("the search ended without a reply") from error

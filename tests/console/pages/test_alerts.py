@@ -44,6 +44,20 @@ COUNTED = {
     "rules": [{"id": "5712", "level": 10, "description": "sshd: guesses", "count": 3}],
     "agents": [{"id": "004", "name": "web-7", "count": 4}],
 }
+GROUPED: dict[str, Any] = {
+    "by": ["source.ip", "user.name"],
+    "groups": [
+        {
+            "values": ["203.0.113.9", "ana"],
+            "count": 2,
+            "first": "2026-12-17T08:00:00Z",
+            "last": "2026-12-17T08:15:30Z",
+        }
+    ],
+    "has_more": False,
+    "is_exact": True,
+    "is_complete": True,
+}
 FINE = {"node02": {"matched": 1, "fault": ""}}
 
 
@@ -245,3 +259,23 @@ def test_time_that_was_not_searched_is_a_gap(tmp_path: Path) -> None:
 
 def test_the_model_of_a_row_names_what_links_need() -> None:
     assert (MODEL.rule, MODEL.agent, MODEL.node) == ("{rule}", "{agent}", "{node}")
+
+
+def test_links_lead_from_brute_force_to_the_export_of_an_address(tmp_path: Path) -> None:
+    async def work(lab: Lab, api: PlayedApi) -> None:
+        async def link(path: str, word: str) -> str:
+            return next(each for each in links(await lab.get(path)) if word in each)
+
+        api.answers["GET /x/v1/alerts/count"] = GROUPED
+        api.answers["GET /x/v1/events"] = listed(ALERT, nodes=FINE)
+        moved = await lab.ask("GET", await link("/alerts", "yesterday"))
+        events = await link(dict(moved.headers)["Location"], "address=")
+        (asked,) = api.asked("GET /x/v1/alerts/count")
+        assert (asked["since"], asked["until"]) == ("2026-11-24T00:00:00Z", "2026-11-25T00:00:00Z")
+        file = await lab.ask("GET", await link(events, "format=jsonl"))
+        assert api.asked("GET /x/v1/events/export") == [
+            {"address": "203.0.113.9", "since": "7d", "format": "jsonl"}
+        ]
+        assert dict(file.headers)["Content-Disposition"].endswith(".jsonl")
+
+    on_page(tmp_path, work)

@@ -44,7 +44,17 @@ from garrison.ground.questions import TABLE, A, Question, answer_type, plain
 from garrison.ground.tasks import Stop, TaskSet
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
-from garrison.search.messages import CountAlerts, CountedAlerts, FindAlerts, FoundAlerts
+from garrison.search.messages import (
+    CountedAlerts,
+    CountedValues,
+    CountValues,
+    ExportPiece,
+    ExportRecords,
+    FindAlerts,
+    FoundAlerts,
+    SearchRequest,
+    SearchResult,
+)
 from garrison.search.stream_serve import AlertStream
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.memory_fabric import Hub
@@ -197,28 +207,33 @@ class PlayedCluster:
         self.files[path] = content
 
 
-def no_alerts(asked: FindAlerts | CountAlerts) -> FoundAlerts | CountedAlerts:
+def no_alerts(asked: SearchRequest) -> SearchResult:
     """The answer of a node without alerts."""
     told: dict[str, Any] = {"reached": asked.filter.since, "damaged": 0}
     if isinstance(asked, FindAlerts):
         return FoundAlerts(**told, matched=0, hits=())
+    if isinstance(asked, CountValues):
+        return CountedValues()
+    if isinstance(asked, ExportRecords):
+        return ExportPiece(is_last=True)
     none = (0,) * asked.buckets
     return CountedAlerts(**told, low=none, medium=none, high=none, rules=(), agents=())
 
 
 @dataclass
 class PlayedAlerts:
-    """Prepared answers about alerts; one function answers both kinds of questions."""
+    """Prepared answers about alerts; one function answers all kinds of questions."""
 
     answer: Callable[[str, Any], Any] = lambda node, asked: no_alerts(asked)
     asked: list[tuple[str, Any]] = field(default_factory=list)
 
-    async def find(self, asked: Mapping[str, Any]) -> dict[str, Any]:
-        self.asked += asked.items()
-        return {node: self.answer(node, question) for node, question in asked.items()}
+    logs: Path = Path()
 
-    async def tally(self, nodes: Sequence[str], asked: Any) -> dict[str, Any]:
-        return await self.find(dict.fromkeys(nodes, asked))
+    async def ask(self, node: str, request: Any) -> Any:
+        self.asked.append((node, request))
+        if isinstance(answer := self.answer(node, request), Exception):
+            raise answer
+        return answer
 
 
 @dataclass
@@ -349,7 +364,7 @@ async def api_node(
     store = SecurityStore(hub.link(name), folder, settings, clock, entropy, lambda: is_master, words.update)
     groups, cluster = PlayedGroups(), PlayedCluster(name=name)
     agents = PlayedAgents(manager_row(cluster.host_name, name))
-    alerts, stream = PlayedAlerts(), AlertStream(hub.link(name), clock, lambda least_level: None)
+    alerts, stream = PlayedAlerts(logs=folder), AlertStream(hub.link(name), clock, lambda least_level: None)
     api = Api(
         home=Home(folder),
         settings=settings,

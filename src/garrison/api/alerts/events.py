@@ -14,7 +14,7 @@ from typing import Any
 
 from garrison.api.agents.views import facts_of
 from garrison.api.alerts.filter import filter_of
-from garrison.api.alerts.views import at_node, nodes_of
+from garrison.api.alerts.views import at_node, search_of
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply
 from garrison.api.http.errors import ApiError
@@ -43,7 +43,7 @@ MAX_AT_ONCE = 100
 
 async def stream(call: Call, api: Api) -> ApiReply:
     """The alerts of all nodes from now on."""
-    nodes_of(call, api)
+    search_of(call, api)
     test = matcher(filter_of(call.values, None, call.at))
     listener = api.stream.listen(call["level"])
     events = _Events(call, api, test)

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import ipaddress
 from datetime import UTC, datetime
 
 from garrison.api.http import formats, query
 from garrison.api.http.errors import failure
 from garrison.api.http.parameters import Parameter, Values
 from garrison.ground.query import Condition
-from garrison.search.messages import AlertFilter
+from garrison.history.segments import Kind
+from garrison.search.messages import FIELD, MAX_FIELDS, AlertFilter
 
 MOMENT = formats.form("moment", r"[0-9]{1,9}[smhdw]?|[0-9]{4}-[0-9]{2}-[0-9]{2}[0-9T:.+\-Z ]*", 40)
 TEXT = formats.form("text", r"[^\x00]+", 1024)
+FIELDS = formats.form("fields", rf"{FIELD}(?:,{FIELD}){{0,{MAX_FIELDS - 1}}}", 256)
 LAST_DAY = "24h"
 MAX_LEVEL = 16
 """The rule language fixes the highest level."""
@@ -27,6 +30,8 @@ FILTERS = (
     Parameter(name="rule", form=formats.NUMBERS, default="", about="the id of a rule"),
     Parameter(name="rule_group", form=TEXT, default="", about="a group of rules"),
     Parameter(name="agent", form=TEXT, default="", about="the id or name of an agent"),
+    Parameter(name="address", form=TEXT, default="", about="an IP address, as source or destination"),
+    Parameter(name="user", form=TEXT, default="", about="a user name, as actor or target"),
     Parameter(name="node", form=formats.NAMES, default="", about="only alerts of this node"),
     Parameter(name="text", form=TEXT, default="", about="text in any part of the alert, in any letter case"),
     Parameter(
@@ -39,7 +44,9 @@ FILTERS = (
 )
 
 
-def filter_of(values: Values, readable: tuple[str, ...] | None, at: datetime) -> AlertFilter:
+def filter_of(
+    values: Values, readable: tuple[str, ...] | None, at: datetime, kind: Kind = "alerts"
+) -> AlertFilter:
     """The filter of a call. Error 400 for invalid times, 1407 for an invalid query."""
     since = moment_of(values.get("since", ""), "since", at)
     until = moment_of(values.get("until", ""), "until", at)
@@ -48,6 +55,9 @@ def filter_of(values: Values, readable: tuple[str, ...] | None, at: datetime) ->
     return AlertFilter(
         since=since,
         until=until,
+        kind=kind,
+        address=address_of(values["address"]),
+        user=values["user"],
         least_level=values["level"],
         rule=values["rule"],
         rule_group=values["rule_group"],
@@ -56,6 +66,19 @@ def filter_of(values: Values, readable: tuple[str, ...] | None, at: datetime) ->
         where=condition_of(values["q"]),
         readable=readable,
     )
+
+
+def address_of(text: str) -> str:
+    """An address without blanks around it; error 1307 for any other text but an empty one."""
+    address = text.strip().partition("%")[0]
+    try:
+        if text.strip():
+            ipaddress.ip_address(address)
+    except ValueError as error:
+        raise failure(
+            1307, "address: write one IP address, such as 192.0.2.7; use 'text' for a part of one"
+        ) from error
+    return address
 
 
 def moment_of(text: str, name: str, at: datetime) -> float:

@@ -2,31 +2,58 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from garrison.api.alerts import events as alert_events
 from garrison.api.alerts import views
-from garrison.api.alerts.filter import FILTERS, TIMES
+from garrison.api.alerts.filter import FIELDS, FILTERS, TIMES
 from garrison.api.http.parameters import Parameter
 from garrison.api.http.routes import Route, route
-from garrison.search.messages import MAX_BUCKETS, MAX_HITS, MAX_LINES
+from garrison.history.segments import KINDS
+from garrison.search.export_client import FORMATS
+from garrison.search.messages import MAX_BUCKETS, MAX_HITS, MAX_LINES, MAX_ROWS
 
 PAGE = (
     Parameter(name="offset", default=0, most=MAX_HITS, about="the first alert"),
     Parameter(name="limit", default=50, least=1, most=MAX_LINES, about="alerts of a page"),
 )
 BUCKETS = Parameter(name="buckets", default=60, least=1, most=MAX_BUCKETS, about="time spans of equal length")
+WAIT = Parameter(
+    name="wait_for_complete", is_flag=True, default=False, about="without effect: a node searches for 20 s"
+)
+COUNT = (
+    Parameter(name="by", form=FIELDS, default="rule.id", about="up to four fields: user.name,source.ip"),
+    Parameter(name="limit", default=50, least=1, most=MAX_ROWS, about="the most frequent groups"),
+)
+EXPORT = (
+    Parameter(name="format", choices=tuple(FORMATS), default="jsonl", about="the format of the file"),
+    Parameter(
+        name="partial", is_flag=True, default=False, about="export although a node or a file is missing"
+    ),
+)
 
 
 def alert_routes() -> list[Route]:
-    """All operations under /x/v1/alerts."""
+    """All operations under /x/v1/alerts and /x/v1/events. Each node limits the time of its own search."""
     read = "agent:read"
+    searches = (
+        ("", "the newest {}", views.find, PAGE),
+        ("/histogram", "{} by time, rule and agent", views.histogram, (BUCKETS,)),
+        ("/count", "{} by the values of any fields", views.count, COUNT),
+        ("/export", "all matching {} as one file", views.export, EXPORT),
+    )
     return [
-        route("GET /x/v1/alerts", read, "the newest alerts", views.find, query=[*TIMES, *FILTERS, *PAGE]),
-        route(
-            "GET /x/v1/alerts/histogram",
-            read,
-            "alerts by time, rule and agent",
-            views.histogram,
-            query=[*TIMES, *FILTERS, BUCKETS],
+        *(
+            route(
+                f"GET /x/v1/{kind}{path}",
+                read,
+                about.format(kind),
+                partial(view, kind),
+                query=[*TIMES, *FILTERS, *more, WAIT],
+                has_time_limit=False,
+            )
+            for kind in KINDS
+            for path, about, view, more in searches
         ),
         route(
             "GET /x/v1/alerts/stream",

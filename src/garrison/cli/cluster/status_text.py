@@ -11,10 +11,13 @@ from garrison.cluster.questions.status import ClusterStatus
 from garrison.cluster.roles import quorum
 from garrison.cluster.status.health import NodeView
 from garrison.cluster.status.report import NodeReport
+from garrison.history.segments import day_name
 
 WORDS = {0: "healthy", 1: "needs attention", 2: "cannot do its work"}
 COLORS = {0: "32", 1: "33", 2: "31"}
-HEADER = "node role state agents events/s alerts/s waiting disk clock lag up version config".split()
+HEADER = (
+    "node role state agents events/s alerts/s waiting disk alerts-since events-since clock lag up version config"
+).split()
 
 
 def status_text(answer: ClusterStatus, *, is_colored: bool = False) -> str:
@@ -88,6 +91,7 @@ def _row(node: NodeView, answer: ClusterStatus) -> list[str]:
         f"{report.alerts_per_s:.1f}",
         _bytes(report.waiting_bytes),
         f"{report.logs_free / report.logs_size:.0%} free" if report.logs_size else "?",
+        *(day_name(at * 1000) if at else "-" for at in (report.alerts_since, report.events_since)),
         f"{node.offset_s:+.3f}s" if node.offset_s is not None else "?",
         _lag(next((each.lag for each in view.members if each.node == node.name), None)),
         _span(report.uptime_s),

@@ -31,6 +31,7 @@ def known_of(node_info: NodeInfo) -> NodeInfo:
         is_member=node_info.is_member,
         agent_port=node_info.agent_port,
         enroll_port=node_info.enroll_port,
+        history_since=node_info.history_since,
         can_enroll=node_info.can_enroll,
     )
 

@@ -74,6 +74,9 @@ class NodeReport:
     problems: tuple[str, ...] = ()
     alarms: tuple[str, ...] = ()
     """The problems that are critical."""
+    alerts_since: Count = 0
+    events_since: Count = 0
+    """The times of the oldest records in the history; 0 without one."""
     open_enroll_port: Count = 0
     """The port where everyone can enroll an agent; 0 when enrollment needs a password or a certificate."""
     outputs: Annotated[tuple[OutputStatus, ...], Meta(max_length=MAX_OUTPUTS)] = ()

@@ -9,6 +9,8 @@ from garrison.config.sections.reading import Section
 
 MIN_AGE_S = 3600
 """A shorter `<max_age>` is most likely a number of days without its `d`, which would delete everything."""
+MIN_SIZE_BYTES = 1_000_000
+"""A smaller `<max_size>` most likely lacks its unit too."""
 
 
 def read_history(sections: list[Section]) -> HistoryConfig:
@@ -36,6 +38,10 @@ def _retention(section: Section | None, former: RetentionConfig) -> RetentionCon
         max_age_s=section.interval("max_age", former.max_age_s, MIN_AGE_S),
         max_bytes=section.size("max_size", former.max_bytes),
     )
+    if 0 < found.max_bytes < MIN_SIZE_BYTES:
+        section.faults.add(
+            section.element.line, "<max_size> is less than a megabyte", "add a unit, as in 50G"
+        )
     section.finish()
     return found
 

@@ -64,8 +64,11 @@ def band_of(level: int) -> str:
     return "high" if level > 11 else "medium" if level > 6 else "low"
 
 
-def row_of(alert: Mapping[str, Any]) -> AlertRow:
-    """Return the row of an alert."""
+def row_of(alert: Mapping[str, Any], *, is_event: bool = False) -> AlertRow:
+    """Return the row of an alert, or of an event with its log as the title."""
+    title = (
+        _text(alert.get("full_log"))[:MAX_FACT] if is_event else _text(member(alert, "rule", "description"))
+    )
     level = member(alert, "rule", "level")
     is_level = isinstance(level, int)
     return AlertRow(
@@ -73,7 +76,7 @@ def row_of(alert: Mapping[str, Any]) -> AlertRow:
         level=str(level) if is_level else "",
         band=band_of(level) if is_level else "",
         rule=_text(member(alert, "rule", "id")),
-        description=_text(member(alert, "rule", "description")) or _text(alert.get("id")),
+        description=title or _text(alert.get("id")),
         agent=_text(member(alert, "agent", "id")),
         agent_name=_text(member(alert, "agent", "name")),
         node=_text(alert.get("node")),
@@ -85,6 +88,17 @@ def row_of(alert: Mapping[str, Any]) -> AlertRow:
         json=cut(json.dumps(alert, ensure_ascii=False, indent=2)),
         facts=tuple(_facts(alert.get("data"))),
     )
+
+
+def groups_of(counted: Mapping[str, Any], condition: str) -> Iterator[dict[str, Any]]:
+    """Yield the groups of a count, each with its `cells` and the `condition` of its records, if a query can say it."""
+    for group in counted["groups"]:
+        cells = list(zip(counted["by"], group["values"], strict=False))
+        can_ask = all(_PLAIN_VALUE.fullmatch(value) for _, value in cells if value)
+        parts = [f"({condition})"] * bool(condition) + [
+            f"{field}={value or 'null'}" for field, value in cells
+        ]
+        yield {**group, "cells": cells, "condition": ";".join(parts) if can_ask else ""}
 
 
 def member(alert: Any, *names: str) -> Any:
@@ -99,9 +113,9 @@ def cut(text: str) -> str:
     return text if len(text) <= MAX_SHOWN else f"{text[:MAX_SHOWN]} …"
 
 
-def without_rule(condition: str, rule: str) -> str:
+def without_rule(condition: str, rule: str, is_events: bool = False) -> str:
     """Return the condition extended by the exclusion of a rule."""
-    hidden = f"rule.id!={rule}"
+    hidden = f"(rule.id!={rule},rule.id=null)" if is_events else f"rule.id!={rule}"
     if not condition:
         return hidden
     return f"({condition});{hidden}" if "," in condition else f"{condition};{hidden}"

@@ -1,19 +1,19 @@
-"""Search of alerts, and the live stream. Source: spec/api.md 5.8."""
+"""Search and export of alerts and events, and the live stream. Source: spec/api.md 5.8."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping
-from datetime import UTC, datetime, tzinfo
+from datetime import UTC, datetime, timedelta, tzinfo
 from functools import partial
 from typing import Any
 
 from garrison.console.alerts.bars import bars_of
-from garrison.console.alerts.rows import MODEL, band_of, faults_of, row_of, without_rule
+from garrison.console.alerts.rows import MODEL, band_of, faults_of, groups_of, row_of, without_rule
 from garrison.console.page import File, Outcome, Page, PageRoute, Redirect, page_route
 from garrison.console.ports import Query
 from garrison.console.visit import FormFields, PageData, Visit, query_text
 
-SPANS = {"15m": 60, "1h": 60, "6h": 72, "24h": 96, "7d": 84, "30d": 60}
+SPANS = {"15m": 60, "1h": 60, "6h": 72, "24h": 96, "7d": 84, "30d": 60, "90d": 90, "365d": 73}
 """Number of bars for each period of a search."""
 USUAL = "24h"
 LIVE_SPAN = "15m"
@@ -21,7 +21,14 @@ ROWS = 50
 DEEPEST = 10_000
 """The API returns no later alerts of one search."""
 RETRY = b"retry: 500\n\n"
-FILTERS = ("level", "rule", "rule_group", "agent", "node", "text", "q")
+FILTERS = ("level", "rule", "rule_group", "agent", "address", "user", "node", "text", "q")
+GROUPS = 20
+BRUTE_FORCE = {
+    "since": "yesterday",
+    "q": "rule.mitre.id~T1110;rule.mitre.id~T1078",
+    "by": "user.name,source.ip,agent.name",
+}
+"""Logins after guessed passwords: their rules name both techniques, Brute Force and Valid Accounts."""
 LEVELS = (3, 5, 7, 10, 12)
 
 
@@ -30,6 +37,7 @@ def routes() -> list[PageRoute]:
     return [
         page_route("GET /alerts", alerts),
         page_route("GET /alerts/chart", chart),
+        page_route("GET /alerts/export", export),
         page_route("GET /alerts/stream", stream),
     ]
 
@@ -41,18 +49,29 @@ async def alerts(visit: Visit) -> Outcome:
         return Redirect(
             f"/alerts?{query.with_changes(**_moments(query, visit.reader_locale.zone), offset=None)}"
         )
-    is_live = query["live"] == "yes"
+    if query["since"] == "yesterday":
+        return Redirect(f"/alerts?{query.with_changes(**_yesterday(visit.at, visit.reader_locale.zone))}")
+    is_live, kind = query["live"] == "yes", kind_of(query)
     offset = 0 if is_live else query.whole("offset", 0, DEEPEST - ROWS)
     wanted = wanted_of(query, is_live=is_live)
     page = {**wanted, "limit": ROWS, "offset": offset or None}
-    found, counted = await visit.try_get_all(("/x/v1/alerts", page), _counting(wanted))
+    found, counted = await visit.try_get_all((f"/x/v1/{kind}", page), _counting(kind, wanted))
+    is_grouped = query["by"] and not is_live
+    grouped = (
+        await visit.try_get(f"/x/v1/{kind}/count", **wanted, by=query["by"], limit=GROUPS)
+        if is_grouped
+        else None
+    )
     data = found.value or {"affected_items": [], "total_affected_items": 0}
     return Page(
         "alerts/list.html",
         {
             **_chart(visit, wanted, counted),
             "found": found,
-            "rows": [row_of(each) for each in data["affected_items"]],
+            "grouped": grouped,
+            "groups": list(groups_of(grouped.value, query["q"])) if grouped and grouped.value else [],
+            "brute_force": BRUTE_FORCE,
+            "rows": [row_of(each, is_event=kind == "events") for each in data["affected_items"]],
             "total": data["total_affected_items"],
             "offset": offset,
             "limit": ROWS,
@@ -72,8 +91,21 @@ async def alerts(visit: Visit) -> Outcome:
 async def chart(visit: Visit) -> Page:
     """Return the charts above the list, which the live view updates."""
     wanted = wanted_of(visit.query, is_live=visit.query["live"] == "yes")
-    path, asked = _counting(wanted)
+    path, asked = _counting(kind_of(visit.query), wanted)
     return Page("alerts/chart.html", _chart(visit, wanted, await visit.try_get(path, **asked)))
+
+
+async def export(visit: Visit) -> File:
+    """Forward the API's file of all matches."""
+    query, kind = visit.query, kind_of(visit.query)
+    asked = {
+        **wanted_of(query, is_live=False),
+        "format": query["format"] or "csv",
+        "partial": query["partial"] or None,
+    }
+    answer = await visit.send("GET", f"/x/v1/{kind}/export", query_text(asked))
+    name = f"{kind}-{visit.at:%Y%m%d-%H%M%S}{'-partial' if query['partial'] else ''}.{asked['format']}"
+    return File(answer.stream or answer.content, answer.content_type, name)
 
 
 async def stream(visit: Visit) -> File:
@@ -90,6 +122,11 @@ async def _hasty(events: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
         yield part
 
 
+def kind_of(query: FormFields) -> str:
+    """Return `alerts` or `events`. The live view has only alerts."""
+    return "events" if query["kind"] == "events" and query["live"] != "yes" else "alerts"
+
+
 def filters_of(query: FormFields) -> dict[str, str | None]:
     """Return the filters of a search without its period."""
     return {name: query[name] or None for name in FILTERS}
@@ -101,9 +138,9 @@ def wanted_of(query: FormFields, *, is_live: bool) -> dict[str, str | None]:
     return {**filters_of(query), "since": since, "until": None if is_live else query["until"] or None}
 
 
-def _counting(wanted: Mapping[str, str | None]) -> tuple[str, Query]:
+def _counting(kind: str, wanted: Mapping[str, str | None]) -> tuple[str, Query]:
     """Return path and query of the call that counts alerts over time."""
-    return "/x/v1/alerts/histogram", {**wanted, "buckets": SPANS.get(str(wanted["since"]), SPANS["1h"])}
+    return f"/x/v1/{kind}/histogram", {**wanted, "buckets": SPANS.get(str(wanted["since"]), SPANS["1h"])}
 
 
 def _chart(visit: Visit, wanted: Mapping[str, str | None], counted: PageData) -> dict[str, Any]:
@@ -111,6 +148,7 @@ def _chart(visit: Visit, wanted: Mapping[str, str | None], counted: PageData) ->
     link = partial(visit.query.with_changes, offset=None)
     return {
         "query": visit.query,
+        "is_events": kind_of(visit.query) == "events",
         "since": wanted["since"],
         "until": wanted["until"],
         "counted": counted,
@@ -145,6 +183,11 @@ def _moments(query: FormFields, zone: tzinfo) -> dict[str, str | None]:
         "since": _moment(query["from"], zone) or query["since"],
         "until": _moment(query["to"], zone) or query["until"],
     }
+
+
+def _yesterday(at: datetime, zone: tzinfo) -> dict[str, str]:
+    today = at.astimezone(zone).date()
+    return {"since": _moment(str(today - timedelta(days=1)), zone), "until": _moment(str(today), zone)}
 
 
 def _moment(text: str, zone: tzinfo) -> str:

@@ -43,6 +43,8 @@ class NodeInfo:
     """The number of agents that it can serve; 0 for a node that serves none, -1 when it is unknown."""
     events_per_s: float = 0.0
     host_name: _Text = ""
+    history_since: int = 0
+    """The time of the oldest record in its history; 0 without one."""
     kept_agents: int = 0
     """The number of agents that the node keeps from an engine that lost them."""
     protocol: int = 1

@@ -1,0 +1,1 @@
+"""`garrison search` and `garrison history`."""

@@ -1,0 +1,62 @@
+"""Adds foreign files to the history: alerts of any 4.x manager, and segments of a copy. Blocking.
+
+A log file is known by its first line. So a second import, or that of its compressed or grown form, adds only new lines.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from garrison.ground.errors import StoreError
+from garrison.history.folder_store import SegmentFolder
+from garrison.history.logs_load import BLOCK_BYTES, read_log
+from garrison.history.seal_store import seal
+from garrison.history.segments import KINDS, Segment, decode_segment
+
+_ALERT_FILES = ("*alerts*.json", "*alerts*.json.gz")
+
+
+def importable(path: Path) -> list[Path]:
+    """Return the file `path`, or the files of alerts and the segments in that folder. Raises `StoreError` for none."""
+    if path.is_file():
+        return [path]
+    segments = [
+        each
+        for each in path.rglob("*.parquet")
+        if decode_segment(each.name) and "copies" not in each.relative_to(path).parts
+    ]
+    found = sorted(segments) + sorted(
+        each for pattern in _ALERT_FILES for each in path.rglob(pattern) if each.is_file()
+    )
+    if not found:
+        reason = (
+            "the folder has no alerts*.json files and no segments"
+            if path.is_dir()
+            else "no such file or folder"
+        )
+        raise StoreError(str(path), reason)
+    return found
+
+
+def import_file(logs: Path, path: Path) -> Iterator[Segment]:
+    """Yield the new segments of one file, which stays unchanged. Raises `StoreError` or `OSError`."""
+    if (segment := decode_segment(path.name)) is not None:
+        kind = next((each for each in KINDS if each == path.resolve().parent.parent.name), None)
+        if kind is None:
+            raise StoreError(str(path), "a segment must be in its folder alerts/DAY or events/DAY")
+        folder = SegmentFolder(logs, kind)
+        if folder.missing([segment]):
+            folder.receive(segment, path.read_bytes())
+            yield segment
+        return
+    log = read_log(path)
+    head = next(log.blocks(0, BLOCK_BYTES), b"")
+    if head and not any(line.startswith(b"{") and b'"timestamp"' in line for line in head.splitlines()):
+        raise StoreError(str(path), "the file has no alerts as JSON lines; alerts.log cannot be imported")
+    size = log.path.stat().st_size
+    yield from seal(SegmentFolder(logs, "alerts"), log)
+    if not log.is_compressed and size > log.size_bytes:
+        raise StoreError(
+            str(path), "the last line has no end and was left out: import the file again when it is whole"
+        )

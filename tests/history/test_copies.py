@@ -1,0 +1,130 @@
+"""Copies on a second node, and in the bucket of a real S3 server (MinIO, where it is installed)."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from garrison.config.model import HistoryBucketConfig, HistoryConfig
+from garrison.fabric.dispatcher import Dispatcher, ask_over
+from garrison.ground.clock import SystemClock
+from garrison.ground.errors import Refused, StoreError
+from garrison.history.copies import serve
+from garrison.history.copies.bucket_client import download, upload
+from garrison.history.copies.serve import HistoryCopies, ReadSegment
+from garrison.history.folder_store import SegmentFolder
+from garrison.history.seal_store import merge
+from tests.history.written import seal_all, times_of, write_alerts
+from tests.search.written import NOON
+from tests.support.ports import free_ports
+
+
+class DirectLink:
+    """Takes every call to the one node that serves it."""
+
+    node_name = "m1"
+
+    def __init__(self) -> None:
+        self._served: dict[str, Any] = {}
+        self.serve = self._served.__setitem__
+
+    async def call(self, node: str, name: str, data: bytes, within_s: float) -> Any:
+        return await self._served[name](data)
+
+
+@pytest.fixture
+def own(tmp_path: Path) -> SegmentFolder:
+    """Return a history with two segments, and without its log file."""
+    for at in (NOON, NOON + 1):
+        path = write_alerts(tmp_path / "own", at)
+        seal_all(tmp_path / "own")
+    path.unlink()
+    return SegmentFolder(tmp_path / "own", "alerts")
+
+
+def test_a_copy_follows_merges_and_survives_its_node(
+    tmp_path: Path, own: SegmentFolder, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(serve, "PIECE_BYTES", 1000)
+    monkeypatch.setattr(serve, "PAGE_NAMES", 1)
+    link: Any = DirectLink()
+    Dispatcher(link, link, SystemClock()).add(HistoryCopies(link, own.logs, HistoryConfig(), SystemClock()))
+    holder, copy = (
+        HistoryCopies(link, tmp_path, HistoryConfig(copy_from=("..",)), SystemClock()),
+        SegmentFolder(tmp_path, "alerts", ".."),
+    )
+    for change, files in (
+        (list, 2),
+        (lambda: merge(own, sorted(own.segments())), 1),
+        (lambda: shutil.rmtree(own.path), 1),
+    ):
+        change()
+        asyncio.run(holder.round())
+        assert (holder.problems, len(copy.segments()), times_of(tmp_path, owner="..")) == (
+            [],
+            files,
+            [NOON, NOON + 1],
+        )
+    assert not times_of(tmp_path)
+    with pytest.raises(Refused, match="no such segment"):
+        asyncio.run(ask_over(link, "m2", ReadSegment("alerts", "../../../etc/client.keys", 1)))
+    with pytest.raises(StoreError, match="wrong checksum"):
+        copy.receive(copy.segments()[0], b"other bytes")
+
+
+@pytest.fixture
+def bucket(tmp_path: Path) -> Iterator[HistoryBucketConfig]:
+    if shutil.which("minio") is None:
+        pytest.skip("no minio on the path; conda-forge has it as minio-server")
+    (tmp_path / "s3/history").mkdir(parents=True)
+    address = f"127.0.0.1:{free_ports(1)[0]}"
+    settings = {
+        "MINIO_ROOT_USER": "tester",
+        "MINIO_ROOT_PASSWORD": "only-for-tests",
+        "MINIO_BROWSER": "off",
+        "MINIO_UPDATE": "off",
+    }
+    command = ["minio", "server", "--address", address, str(tmp_path / "s3")]
+    env = {**os.environ, **settings, "HOME": str(tmp_path)}
+    with subprocess.Popen(command, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as server:
+        try:
+            assert server.stdout and any(b"API:" in line for line in server.stdout)
+            yield HistoryBucketConfig(
+                url="s3://history/site/",
+                endpoint=f"http://{address}",
+                access_key="tester",
+                secret_key="only-for-tests",
+            )
+        finally:
+            server.kill()
+
+
+def test_a_bucket_repairs_and_restores_a_history(
+    tmp_path: Path, own: SegmentFolder, bucket: HistoryBucketConfig
+) -> None:
+    link: Any = DirectLink()
+    wrong = HistoryCopies(
+        link, own.logs, HistoryConfig(bucket=replace(bucket, secret_key="wrong")), SystemClock()
+    )
+    asyncio.run(wrong.round())
+    assert "s3://history/site/: SignatureDoesNotMatch" in wrong.problems[0]
+    upload(own.logs, bucket, "m1")
+    merge(own, sorted(own.segments()))
+    upload(own.logs, bucket, "m1")
+    [segment] = own.segments()
+    assert [each.name for each in (tmp_path / "s3/history/site/m1/alerts").glob("*/*")] == [segment.name]
+    (own.path / segment.path).write_bytes(b"damaged")
+    assert not own.verify(segment)
+    upload(own.logs, bucket, "m1")
+    assert times_of(own.logs) == [NOON, NOON + 1]
+    upload(tmp_path, bucket, "m1")  # the same node with an empty disk
+    assert [list(download(tmp_path, bucket, "m1")) for _ in range(2)] == [[segment], []]
+    assert times_of(tmp_path) == [NOON, NOON + 1]
