@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from garrison.fabric.lease_store import Lease
+from garrison.fabric.lease_store import HEAD_START_S, Lease
 from garrison.fabric.terms import read_terms
 from garrison.ground.tasks import Stop, start
 from tests.support.clock import FakeClock
@@ -67,4 +67,28 @@ def test_who_gives_it_away_waits_for_the_renewal_that_is_under_way(
         await asyncio.gather(*running)
 
     monkeypatch.setattr(MemoryBucket, "update", slow_update)
+    asyncio.run(scene())
+
+
+@pytest.mark.parametrize("first_starts", [True, False])
+def test_the_first_member_gets_the_first_term_if_it_starts_in_time(first_starts: bool) -> None:
+    async def scene() -> None:
+        hub, clock, stop = Hub(), FakeClock(), Stop()
+        first = Lease(hub.link("m1"), clock, "one", is_candidate=True)
+        second = Lease(hub.link("m2"), clock, "two", is_candidate=True, gives_way=True)
+        running = [start(second.run(stop), name="two")]
+        await clock.advance(HEAD_START_S / 2)
+        assert not second.is_held()
+        if first_starts:
+            running.append(start(first.run(stop), name="one"))
+
+        async def holder() -> str | None:
+            await clock.advance(0.5)
+            return second.holder()
+
+        await until(holder)
+        assert second.holder() == ("m1" if first_starts else "m2")
+        stop.set()
+        await asyncio.gather(*running)
+
     asyncio.run(scene())

@@ -141,3 +141,19 @@ def test_an_older_copy_of_the_engine_takes_no_file_from_a_small_cluster(tmp_path
             assert worker.read("etc/rules/later.xml") == "<group/>"
 
     asyncio.run(scene())
+
+
+def test_a_file_that_only_this_disk_had_is_copied_before_the_cluster_replaces_it(tmp_path: Path) -> None:
+    async def scene() -> None:
+        _, master, worker = cluster(tmp_path)
+        own = {"etc/rules/local_rules.xml": "years of work", "etc/lists/hosts": "a:b"}
+        for path, text in own.items():
+            worker.write(path, text)
+        async with running(master, worker):
+            await until(lambda: files_of(worker) == files_of(master))
+            master.write("etc/rules/local_rules.xml", "<group>new</group>")
+            await at_rest(master)
+            await until(lambda: files_of(worker) == files_of(master))
+        assert {path: worker.read(f"queue/replaced/{path}") for path in own} == own
+
+    asyncio.run(scene())

@@ -57,6 +57,10 @@ CHECK_S = 0.5
 """Interval at which a candidate checks the lease. Halved: twice as many checks. Doubled: a new master takes over
 later."""
 
+HEAD_START_S = 5.0
+"""Time in which only the first member may take the lease of a new cluster. Halved: a slow host loses it to another
+one. Doubled: a new cluster without its first member waits longer for a master."""
+
 KEY = "master"
 OFFERED = "offered"
 """The instance of a lease that is offered to a node and not taken yet."""
@@ -73,8 +77,13 @@ class Lease:
         *,
         is_candidate: bool,
         stream_leaders: Sequence[str] = ("lease",),
+        gives_way: bool = False,
     ) -> None:
-        """`stream_leaders` are the buckets whose leader must be on another host than the master."""
+        """`stream_leaders` are the buckets whose leader must be on another host than the master.
+
+        With `gives_way`, this node leaves the first term of a new cluster to another one for HEAD_START_S.
+        """
+        self._first_try_at: float | None = None if gives_way else -1e9
         self._link = link
         self._clock = clock
         self._instance = instance
@@ -166,9 +175,12 @@ class Lease:
 
     async def _try(self) -> None:
         bucket = await self._link.bucket("lease", ttl_s=LEASE_S)
+        now = self._clock.monotonic()
+        if self._first_try_at is None:
+            self._first_try_at = now + HEAD_START_S
         if self._owns:
             await self._renew(bucket)
-        elif self._clock.monotonic() >= self._stepping_down_until:
+        elif now >= self._stepping_down_until and (self._former or now >= self._first_try_at):
             await self._try_to_take(bucket)
 
     async def _renew(self, bucket: Bucket) -> None:

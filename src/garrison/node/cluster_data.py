@@ -62,8 +62,15 @@ def _enrollment_block(node: Node) -> str:
 def make_lease(node: Node) -> Lease:
     """Return the master's lease. A node without a cluster is its own master."""
     is_candidate = node.config.cluster.node_type == "master" or node.config.cluster.disabled
+    # The first master publishes its files and has the first passwords, so the operator must know which node it will be.
+    gives_way = node.placement.own != node.placement.members[0] and not node.home.registry_view.exists()
     return Lease(
-        node.link, node.clock, node.instance, is_candidate=is_candidate, stream_leaders=LEADER_STREAMS
+        node.link,
+        node.clock,
+        node.instance,
+        is_candidate=is_candidate,
+        stream_leaders=LEADER_STREAMS,
+        gives_way=gives_way,
     )
 
 

@@ -20,6 +20,9 @@ from garrison.shared.manifest import FILES, FOLDERS, MAX_FILE_BYTES, SharedItem,
 
 Signature = tuple[int, int, int, int, int]
 
+REPLACED = "queue/replaced"
+"""Copies of files that only this disk had, before the cluster's files replaced them."""
+
 
 @dataclass(slots=True)
 class _Scan:
@@ -182,6 +185,21 @@ class LocalStore:
         target = self._checked(path)
         make_folder(target.parent, 0o770)
         write_atomic(target, content, _mode_of(path))
+
+    def set_aside(self, path: str, shared: SharedItem | None) -> bool:
+        """True after copying the file to REPLACED; False when it is absent or has the content `shared`.
+
+        An earlier copy of the same path is replaced. `StoreError` when the copy fails.
+        """
+        if not self._checked(path).is_file():
+            return False
+        content = self.read(path)
+        copy = self._root / REPLACED / path
+        if item_of(content) == shared:
+            return False
+        make_folder(copy.parent, 0o770)
+        write_atomic(copy, content, _mode_of(path))
+        return True
 
     def create(self, path: str, content: bytes) -> bool:
         """Creates the file and returns True; False when something exists there already."""

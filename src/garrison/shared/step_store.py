@@ -11,7 +11,7 @@ from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, KeyTaken, PeerError, StoreError, WrongRevision
 from garrison.ground.log import ClusterAdapter, printable
 from garrison.shared import manifest
-from garrison.shared.local_store import LocalStore, item_of
+from garrison.shared.local_store import REPLACED, LocalStore, item_of
 from garrison.shared.manifest import DeleteFile, PublishFile, SharedItem, Step, WithdrawFile, WriteFile
 from garrison.shared.manifest_sync import ManifestSync
 from garrison.shared.planner import SharedPlanner
@@ -110,10 +110,12 @@ class StepStore:
                 content = await self._manifest.store().get(item.digest)
                 if hashlib.sha256(content).hexdigest() != item.digest:
                     raise PeerError("content does not have the digest of the manifest")
+                await self._set_aside(path)
                 await asyncio.to_thread(self._disk.write, path, content)
                 base[path] = item
                 self._warn_of_edit(path, edited)
             case DeleteFile(edited=edited):
+                await self._set_aside(path)
                 await asyncio.to_thread(self._disk.delete, path)
                 base.pop(path, None)
                 self._warn_of_edit(path, edited)
@@ -128,6 +130,11 @@ class StepStore:
         """Keeps the former content as a version, unless the file is a secret."""
         if former is not None and path not in manifest.FILES:
             await self.versions.keep(path, former.value, self._manifest.files, self._manifest.store())
+
+    async def _set_aside(self, path: str) -> None:
+        """Keeps a content that did not come from the cluster, because this disk may have the only copy."""
+        if await asyncio.to_thread(self._disk.set_aside, path, self._planner.base.get(path)):
+            self._log.info("This node's own %s is kept in %s", printable(path), REPLACED)
 
     def _warn_of_edit(self, path: str, is_edited: bool) -> None:
         if is_edited:
