@@ -167,4 +167,6 @@ def test_a_pattern_that_is_none_is_refused_in_the_configuration_of_a_group() -> 
     assert "agent.conf:2: error: the pattern of <restrict> can block an agent" in str(error.value)
     with pytest.raises(agent_conf.InvalidAgentConf):
         agent_conf.check(text.format("<multiline_regex>(a+)+$</multiline_regex>"), "agent.conf")
+    with pytest.raises(agent_conf.InvalidAgentConf):
+        agent_conf.check(text.format('<ignore type="PCRE2">(a</ignore>'), "agent.conf")
     assert agent_conf.check(text.format(r"<ignore>^(?!.*debug)\w+ .*: </ignore>"), "agent.conf") == ()

@@ -138,11 +138,17 @@ def _wrong_patterns(sections: Iterable[XmlElement], path: str) -> list[Fault]:
         element
         for section in sections
         for element in (section.children if section.name == "localfile" else ())
-        if element.name in ("ignore", "restrict", "multiline_regex", "filter")
-        and element.attributes.get("type", "pcre2") == "pcre2"
+        if _is_pcre2(element)
     )
     faults = (_pattern_fault(element, path) for element in elements)
     return list(islice((fault for fault in faults if fault is not None), MAX_WRONG_PATTERNS))
+
+
+def _is_pcre2(element: XmlElement) -> bool:
+    """True for a PCRE2 pattern. Stock agents read the type in any letter case, and take an unknown one for PCRE2."""
+    if element.name in ("ignore", "restrict"):
+        return element.attributes.get("type", "").lower() not in ("osregex", "osmatch")
+    return element.name in ("multiline_regex", "filter")
 
 
 def _pattern_fault(element: XmlElement, path: str) -> Fault | None:

@@ -70,6 +70,7 @@ def test_slow_searches_end_and_are_counted() -> None:
 )
 def test_patterns_that_stock_agents_cannot_bear_are_known_by_a_line(source: str) -> None:
     assert slow_line(source)
+    assert slow_line(rf"^\(user\)={source}")
 
 
 @pytest.mark.parametrize(

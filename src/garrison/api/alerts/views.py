@@ -63,6 +63,8 @@ async def find(kind: Kind, call: Call, api: Api) -> dict[str, Any]:
         [_item(row) for row in page], None, result_texts(kind, "were returned"), total
     )
     result["data"] |= _node_results(search)
+    if not result["data"]["is_complete"]:
+        result["message"] = f"Some {kind} are missing: the member 'nodes' says why"
     return result
 
 

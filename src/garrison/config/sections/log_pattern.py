@@ -45,6 +45,9 @@ MAX_TRIED_REPEATS = 36
 MAX_TRIED_WORDS = 40
 """Half as many may miss a dangerous pattern with many words; twice as many double the time of a check."""
 
+MAX_TRIED_GROUPS = 10
+"""Half as many may miss the last groups of a long pattern; twice as many double the time of a check."""
+
 
 class BadPattern(ValueError):
     """The text is not a valid expression; the message says why."""
@@ -97,10 +100,20 @@ def slow_line(source: str) -> str:
 
     Nested repetition multiplies the ways to match a line: `(a+)+$` has 2 to the power of 35 for 36 times `a`. The trial
     repeats words and letters of the pattern. The pattern itself follows them, because the engine stops at once when the
-    line lacks a required letter.
+    line lacks a required letter. The pattern is also tried from each group on, because no such line gets past a fixed
+    text before the group. The trial finds the common cases and is no proof.
     """
-    compiled = pcre2.compile(b"(*LIMIT_MATCH=%d)" % MAX_TRIED_STEPS + os.fsencode(source), jit=False)
-    words: list[str] = [*re.findall(r"\w{2,}", source), *re.findall(r"\w", source), *"a0 .-/"]
+    groups = [found.start() for found in re.finditer(r"\\.|\(", source) if found[0] == "("]
+    starts = dict.fromkeys([0, *groups[:MAX_TRIED_GROUPS]])
+    return next(filter(None, (_slow_start(source[start:]) for start in starts)), "")
+
+
+def _slow_start(source: str) -> str:
+    try:
+        compiled = pcre2.compile(b"(*LIMIT_MATCH=%d)" % MAX_TRIED_STEPS + os.fsencode(source), jit=False)
+    except pcre2.LibraryError:  # it begins inside of another group
+        return ""
+    words: list[str] = [*re.findall(r"\w{2,}", source), *re.findall(r"\w", source), *"a0 .-/,:;="]
     for word in list(dict.fromkeys(words))[:MAX_TRIED_WORDS]:
         line = word * MAX_TRIED_REPEATS
         try:
