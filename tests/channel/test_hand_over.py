@@ -175,9 +175,12 @@ def test_agents_that_speak_udp_are_told_to_come_anew(tmp_path: Path) -> None:
             agent = UdpAgent(WEB, node.port)
             agent.send(control.encode_startup("v4.14.7"))
             await agent.receive()
+            for line in numbered(50):
+                agent.send(line)
             node.server.hand_over("drained by an operator")
             assert await agent.receive() == control.FORCE_RECONNECT
             assert node.server.connected() == 0
+            await until(lambda: len(node.events) == 50, what="the datagrams that waited in the kernel")
             agent.close()
 
     scene(play())

@@ -103,7 +103,7 @@ class AgentPort:
             except ConfigError:
                 self.close()
                 raise
-            _, self.datagrams = await loop.create_datagram_endpoint(lambda: UdpPeers(host), sock=sock)
+            _, self.datagrams = await loop.create_datagram_endpoint(lambda: UdpPeers(host, sock), sock=sock)
 
     def _open_socket(self, kind: socket.SocketKind) -> socket.socket:
         return open_socket(self._config, self._options, kind, reuse_port=self._reuse_port)

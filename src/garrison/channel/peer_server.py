@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import fcntl
 import logging
+import socket
 import sys
 import termios
 from collections import OrderedDict
@@ -25,6 +27,10 @@ from garrison.wire.proxy_header import HeaderReader
 MAX_UNIDENTIFIED_UDP = 1024
 """UDP addresses whose agent is being looked up. Half of it loses hellos while the engine is slow; twice doubles the
 memory that forged addresses can take."""
+
+MAX_LAST_DATAGRAMS = 20_000
+"""Datagrams that are read before the socket closes: a full receive buffer. Half of it loses events of a busy node;
+twice lets a flood delay the end."""
 
 UDP_IDLE_S = 900.0
 """A UDP agent that is silent for this time is forgotten. Half of it disconnects agents that the reference still calls
@@ -406,8 +412,9 @@ class UdpPeers(asyncio.DatagramProtocol):
     While an agent is looked up in the cluster, its address is in a small table of unidentified peers.
     """
 
-    def __init__(self, host: PeerHost) -> None:
+    def __init__(self, host: PeerHost, opened: socket.socket) -> None:
         self._host = host
+        self._socket = opened
         self._transport: asyncio.DatagramTransport | None = None
         self._peers: OrderedDict[tuple[str, int], UdpPeer] = OrderedDict()
         self._unidentified: OrderedDict[tuple[str, int], UdpPeer] = OrderedDict()
@@ -471,6 +478,17 @@ class UdpPeers(asyncio.DatagramProtocol):
         return True
 
     def close(self) -> None:
-        """Stops listening."""
-        if self._transport is not None:
-            self._transport.close()
+        """Stops listening, after reading the datagrams of connected agents that wait in the kernel."""
+        if self._transport is None:
+            return
+        with contextlib.suppress(OSError):
+            # A connected socket refuses all other senders, so that agents notice the end with their next datagram.
+            self._socket.connect(self._socket.getsockname())
+        for _ in range(MAX_LAST_DATAGRAMS):
+            try:
+                data, address = self._socket.recvfrom(1 << 16, socket.MSG_DONTWAIT)
+            except OSError:  # none is left
+                break
+            if address[:2] in self._peers:
+                self.datagram_received(data, address)
+        self._transport.close()

@@ -182,6 +182,7 @@ def test_datagrams() -> None:
         connection = Connection(await connect(server), heard.ears)
         assert connection.local_ip == "127.0.0.1"
         connection.send(b"hello", QueuedEvent(b"", source, 1))
+        connection.settle()
         assert source.end == 1
         data, address = peer.recvfrom(100)
         assert data == b"hello"
@@ -189,9 +190,10 @@ def test_datagrams() -> None:
         peer.sendto(b"answer", address)
         await until(lambda: heard.envelopes == [b"", b"answer"])
         peer.close()
-        connection.send(b"nobody is there")
+        refused = QueuedEvent(b"", source, 2)
+        connection.send(b"nobody is there", refused)
         await until(lambda: "lost" in heard.reports)
-        connection.close()
+        assert connection.close() == [refused]
 
     asyncio.run(play())
 

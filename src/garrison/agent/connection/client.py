@@ -96,6 +96,8 @@ class Connection:
         self._in_flight = InFlight()
         self._is_full = False
         self._is_open = True
+        self._is_refused = False
+        """True after an error of a UDP socket. It reports the refusal of an earlier datagram."""
         self._reading = start(self._read(), name="agent.read")
 
     @property
@@ -136,14 +138,22 @@ class Connection:
         except (BlockingIOError, InterruptedError):
             pass  # UDP may lose a datagram here as well as on the network
         except OSError:
+            self._is_refused = True
             self._break_soon()
-            return
-        self._in_flight.settle(0)
+        if not self._is_refused:
+            self._in_flight.settle(1)
 
     def settle(self) -> None:
-        """Mark the events as sent that the peer's TCP acknowledged."""
-        if self._is_tcp and len(self._in_flight):
+        """Mark the events as sent that the peer's TCP acknowledged, or that it did not refuse over UDP."""
+        if not len(self._in_flight):
+            return
+        if self._is_tcp:
             self._in_flight.settle(self._unacknowledged())
+        elif self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            self._is_refused = True
+            self._break_soon()
+        elif not self._is_refused:
+            self._in_flight.settle(0)
 
     def _unacknowledged(self) -> int:
         return len(self._pending) + _unacknowledged_bytes(self._socket)
@@ -206,7 +216,8 @@ class Connection:
             try:
                 data = await loop.sock_recv(self._socket, READ_BYTES)
             except OSError:
-                self._report_lost()  # UDP reports a closed port in this way
+                self._is_refused = True  # UDP reports a closed port in this way
+                self._report_lost()
                 return
             if not data and self._is_tcp:
                 self._report_lost()
