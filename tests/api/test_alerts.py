@@ -99,7 +99,9 @@ def test_a_node_that_is_down_is_named_and_the_answer_is_not_complete(tmp_path: P
         async with api_node(tmp_path) as node:
             node.cluster.down.append(NodeInfo(name="node03", address="192.0.2.3", left_at=1.8e9))
             node.alerts.answer = lambda name, asked: found(hit(5))
-            data = (await node.call("GET", ALERTS))["data"]
+            answer = await node.call("GET", ALERTS)
+            data = answer["data"]
+            assert answer["message"].startswith("Some alerts are missing")
             assert data["is_complete"] is False and len(data["affected_items"]) == 2
             fault = data["nodes"]["node03"]["fault"]
             assert "down since 2027-01-15T08:00:00Z" in fault and "garrison cluster dismiss node03" in fault

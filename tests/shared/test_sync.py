@@ -428,3 +428,17 @@ def test_links_are_neither_read_nor_written_through(tmp_path: Path) -> None:
         assert list(outside.iterdir()) == []
 
     asyncio.run(scene())
+
+
+def test_a_worker_waits_for_a_change_that_its_caller_made(tmp_path: Path) -> None:
+    async def scene() -> None:
+        _, master, worker = cluster(tmp_path)
+        path, content = "etc/shared/default/agent.conf", b"<agent_config></agent_config>"
+        async with running(master, worker):
+            digest = await worker.files.changes.put_content(content)
+            changing = start(master.files.changes.change_file(path, digest), name="change")
+            await worker.files.until_here(path, lambda here: here == digest)
+            assert worker.files.group_store.contents_of("default")["agent.conf"] == content
+            await changing
+
+    asyncio.run(scene())

@@ -50,6 +50,10 @@ BASE_FILE = "queue/shared-base.json"
 MAX_LOGGED = 50
 """Files that one round names in the log. Halved: an operator sees fewer causes. Doubled: a bad folder fills the log."""
 
+ARRIVES_WITHIN_S = 2.0
+"""Time for a confirmed change to reach this node. Halved: the caller of a busy node may read the old file. Doubled: each
+change waits longer on a node whose disk fails."""
+
 FINISH_WITHIN_S = 2.0
 """Time for the last edits of a master that stops. Halved: they may be lost with a slow engine. Doubled: a node without a
 majority stops later."""
@@ -88,6 +92,7 @@ class SharedFiles:
         self._log = ClusterAdapter(link.node_name, "Integrity sync")
         self._wake = asyncio.Event()
         self._lock = asyncio.Lock()
+        self._compared = asyncio.Event()
         self._listeners: list[Callable[[str], None]] = []
         self._disk = LocalStore(root)
         self._settling = Settling(quiet_s)
@@ -140,6 +145,22 @@ class SharedFiles:
                 await self._take_groups(local, lambda group: not self._is_between_versions(group))
             elif self.is_master() or self.manifest.is_whole():
                 await self._synchronize(started, local)
+            self._compared.set()
+
+    async def until_here(self, path: str, is_wanted: Callable[[str | None], bool]) -> None:
+        """Waits until this node serves a wanted digest of the file (None: no file), at most ARRIVES_WITHIN_S.
+
+        A caller who changed a file through this node then reads his own change.
+        """
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(ARRIVES_WITHIN_S):
+                while True:
+                    async with self._lock:
+                        item = self.planner.base.get(path)
+                        if is_wanted(item.digest if item else None):
+                            return
+                        self._compared.clear()
+                    await self._compared.wait()
 
     async def _synchronize(self, started: datetime, local: dict[str, SharedItem]) -> None:
         seen, table = dict(self.manifest.revisions), self.manifest.table

@@ -217,6 +217,8 @@ async def unassign_all_of(call: Call, api: Api) -> Answer:
         allowed = call.rights.chosen(action, given, _facts_of_group, failures)
     else:
         allowed = list(call.rights.visible(action, row.agent.groups or ("default",), _facts_of_group))
+        if len(allowed) == len(row.agent.groups) > 1 and "default" in allowed:
+            allowed.remove("default")  # an agent that leaves all groups stays in this one
     done = []
     for group in allowed:
         now = find_row(api, identity)

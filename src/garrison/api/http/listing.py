@@ -251,9 +251,8 @@ def _holds_text(value: Any, wanted: str) -> bool:
 
 def _sorted(items: Sequence[T], order: str, shape: ListShape[T], *, is_given: bool) -> Sequence[T]:
     is_down = order.startswith("-")
-    wanted = order.lstrip("+- ") or (shape.order or shape.ident).lstrip(
-        "+-"
-    )  # a sign alone sorts by the default field
+    default = shape.order or shape.ident or next(iter(shape.fields))
+    wanted = order.lstrip("+- ") or default.lstrip("+-")  # a sign alone sorts by the default field
     names = [name.strip() for name in wanted.split(",")]
     for name in names:
         if name not in shape.fields:

@@ -32,7 +32,7 @@ RESTART = "cluster:read cluster:restart"
 """The rights for a restart or a reload of a node."""
 
 
-SHAPE_OF_NODES = shape_of(["name", "type", "version", "ip", "node_type", "status"], ident="name")
+SHAPE_OF_NODES = shape_of(["name", "type", "version", "ip", "node_type", "status"])
 
 
 def _chosen_nodes(call: Call, api: Api, actions: str, failures: Failures) -> list[NodeInfo]:

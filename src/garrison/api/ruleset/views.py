@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from garrison.api.http import envelope
@@ -68,9 +68,10 @@ SHAPE_OF_DECODERS = shape_of(
     numbers=["position"],
     objects=["details"],
 )
-SHAPE_OF_LISTS = shape_of(["relative_dirname", "filename", "items"], ident="filename", order="filename")
+LIST_ORDER = "relative_dirname,filename"
+SHAPE_OF_LISTS = shape_of(["relative_dirname", "filename", "items"], ident="filename", order=LIST_ORDER)
 SHAPE_OF_FILES = shape_of(["filename", "relative_dirname", "status"], ident="filename", order="filename")
-SHAPE_OF_NAMES = shape_of(["name"], order="name")
+SHAPE_OF_NAMES = shape_of(["name"])
 
 
 async def _visible(call: Call, api: Api, family: FileFamily) -> Sequence[Item]:
@@ -148,9 +149,12 @@ async def requirement(call: Call, api: Api) -> Answer:
 
 
 def _names(call: Call, found: set[str], what: str) -> Answer:
-    page = list_page(
-        [{"name": each} for each in sorted(found)], list_options(call.values), SHAPE_OF_NAMES, call.at
-    )
+    """A list of plain texts. Unlike fields of objects, they sort with capital letters first, as in 4.x."""
+    options = list_options(call.values)
+    names = sorted(found, reverse=options.sort.startswith("-"))
+    if not options.sort.strip("+- "):
+        options = replace(options, sort="")
+    page = list_page([{"name": each} for each in names], options, SHAPE_OF_NAMES, call.at)
     return envelope.list_result(
         [each["name"] for each in page.items], None, result_texts(what, "were returned"), page.total
     )
@@ -197,7 +201,7 @@ async def list_files(call: Call, api: Api) -> Answer:
         {name: each[name] for name in ("relative_dirname", "filename")}
         for each in await _items_of_lists(call, api, failures)
     ]
-    return _listed(call, found, SHAPE_OF_FILES, "files", failures)
+    return _listed(call, found, replace(SHAPE_OF_FILES, order=LIST_ORDER), "files", failures)
 
 
 def file_lister(family: FileFamily) -> Handler:

@@ -26,7 +26,7 @@ def role_item(security: Security, role: SecurityRole) -> dict[str, Any]:
         "name": role.name,
         "policies": list(role.policies),
         "users": users,
-        "rules": list(role.rules),
+        "rules": sorted(role.rules),
     }
 
 
