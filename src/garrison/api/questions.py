@@ -7,7 +7,9 @@ from typing import Annotated, Any
 
 from msgspec import Meta, Struct
 
+from garrison.alerts.tally import AlertCounts
 from garrison.api.http.listing import DEFAULT_LIMIT
+from garrison.cluster.questions.nodes import OwnStatus
 from garrison.ground.questions import (
     Acknowledged,
     Count,
@@ -197,9 +199,24 @@ class ShowChannelFigures(Question[ItemList], frozen=True):
     """Return the deprecated figures of the agents' port."""
 
 
+class MetricFigures(Struct, kw_only=True, frozen=True):
+    """A node's status, and its further figures; `api.nodes.metrics` describes each."""
+
+    status: OwnStatus
+    alerts: AlertCounts
+    uptime_s: float
+    is_master: bool
+    lease_changes: int
+    takes_writes: bool
+    engine_lag: Mapping[str, int]
+    agents_by_status: Mapping[str, int]
+    waiting_bytes: int
+    logged: Mapping[str, int]
+
+
 @row("metrics", Via.API, WITHIN_S)
-class ShowMetrics(Question[Document], frozen=True):
-    """Return the figures that `api.nodes.metrics` describes."""
+class ShowMetrics(Question[MetricFigures], frozen=True):
+    """Return the figures for `/metrics`."""
 
 
 class EnrollmentAccess(Struct, frozen=True):

@@ -9,14 +9,22 @@ not name its sender, because every node that reaches the engine holds the cluste
 
 from __future__ import annotations
 
-import json
+from msgspec import Struct
 
 from garrison.fabric.escape import escape
 from garrison.ground.errors import FabricError, PeerError, Refused
 from garrison.ground.log import printable
+from garrison.ground.questions import decode, encode
 
 _MAX_TEXT = 2000
 """Characters of a refusal. Halved, lists of faults are cut earlier; doubled, a peer can fill more of the log."""
+
+
+class CallRefusal(Struct, frozen=True, forbid_unknown_fields=True):
+    """A `Refused` on its way to the caller."""
+
+    code: int
+    text: str
 
 
 def subject(node: str, command: str) -> str:
@@ -38,7 +46,7 @@ def encode_answer(data: bytes) -> bytes:
 
 def encode_refusal(refusal: Refused) -> bytes:
     """The envelope of a refusal."""
-    return b"-" + json.dumps({"code": refusal.code, "text": refusal.message[:_MAX_TEXT]}).encode()
+    return b"-" + encode(CallRefusal(refusal.code, refusal.message[:_MAX_TEXT]))
 
 
 def encode_failure(text: str) -> bytes:
@@ -55,14 +63,6 @@ def decode_reply(envelope: bytes) -> bytes:
         raise FabricError(f"the other node failed: {printable(rest)}")
     if kind != b"-":
         raise PeerError("an answer of unknown kind")
-    try:
-        refusal = json.loads(rest)
-    except ValueError as error:
-        raise PeerError("a refusal that is not JSON") from error
-    if not isinstance(refusal, dict) or set(refusal) != {"code", "text"}:
-        raise PeerError("a refusal of another shape")
-    code, text = refusal["code"], refusal["text"]
-    if type(code) is not int or not isinstance(text, str):
-        raise PeerError("a refusal of other types")
-    lines = text[:_MAX_TEXT].split("\n")  # a refusal may list faults, one a line
-    raise Refused("\n".join(printable(line, _MAX_TEXT) for line in lines), code)
+    refusal = decode(rest, CallRefusal)
+    lines = refusal.text[:_MAX_TEXT].split("\n")  # a refusal may list faults, one a line
+    raise Refused("\n".join(printable(line, _MAX_TEXT) for line in lines), refusal.code)

@@ -7,26 +7,26 @@ import re
 from pathlib import Path
 from typing import Any
 
+from garrison.alerts.tally import BOUNDS_S
 from garrison.api.nodes.metrics import Metric, encode_metrics, histogram
 from tests.support.api.node import api_node
 from tests.support.dashboard import asked_series, given_series, queries
 
 REPORT: dict[str, Any] = {
-    **dict.fromkeys(
-        "uptime_s ready is_master engine takes_writes connections waiting failed unfinished lost waiting_bytes rules "
-        "problems lease_changes".split(),
-        1,
-    ),
-    "events": 9,
-    "unjudged": 2,
+    "status": {
+        "events": 9,
+        "unjudged": 2,
+        "parts": [{"name": 'a"b\n', "running": True}],
+        "forgotten": {"windows": 0},
+        "responses": {"sent": 4, "missed": 1},
+    },
+    "alerts": {
+        "levels": [{5: 3, 12: 1}.get(level, 0) for level in range(17)],
+        "waits": [*({0.05: 2, 1.0: 1}.get(bound, 0) for bound in BOUNDS_S), 1],
+    },
     "engine_lag": {"m1": 0},
     "agents_by_status": {"active": 7},
-    "alerts_by_level": {"5": 3, "12": 1},
-    "latency": {"bounds_s": [0.05, 1.0], "counts": [2, 1, 1], "sum_s": 3.25},
     "logged": {"error": 1},
-    "parts": [{"name": 'a"b\n', "running": True}],
-    "forgotten": {"windows": 0},
-    "responses": {"sent": 4, "missed": 1},
 }
 
 

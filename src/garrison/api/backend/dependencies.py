@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any
 
 from garrison.analysis.source import Source
 from garrison.api.http.settings import ApiSettings
 from garrison.api.nodes.statistics import NodeHours
-from garrison.api.questions import ItemList
+from garrison.api.questions import ItemList, MetricFigures
 from garrison.cluster.questions.nodes import OwnStatus, ReloadOutcome
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
@@ -31,7 +31,7 @@ class AnswerDependencies:
     logtest: LogTestServer | None
     hours: NodeHours
     status: Callable[[], OwnStatus]
-    figures: Callable[[], Awaitable[Mapping[str, Any]]]
+    figures: Callable[[], Awaitable[MetricFigures]]
     reload: Callable[[], Awaitable[ReloadOutcome]]
     read_ruleset: Callable[[], Source]
     restart: Callable[[], None]

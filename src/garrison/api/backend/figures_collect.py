@@ -5,15 +5,14 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
-from typing import Any
 
-from garrison.alerts.tally import BOUNDS_S, AlertCounts
+from garrison.alerts.tally import AlertCounts
+from garrison.api.questions import MetricFigures
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.questions.nodes import OwnStatus
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError
 from garrison.ground.log import LevelCounter
-from garrison.ground.questions import plain
 from garrison.registry.statuses.model import by_state
 
 LAG_WITHIN_S = 1.0
@@ -50,27 +49,22 @@ class NodeFigures:
             self._changes += self._master not in (None, holder)
             self._master = holder
 
-    async def now(self) -> dict[str, Any]:
+    async def now(self) -> MetricFigures:
         """All figures."""
-        parts, status, alerts = self._parts, self._status(), self._alerts()
+        parts = self._parts
         is_connected = parts.link.is_connected()
-        return {
-            **plain(status),
-            "uptime_s": self._clock.monotonic() - self._started_at,
-            "ready": int(status.ready),
-            "is_master": int(parts.lease.is_held()),
-            "lease_changes": self._changes,
-            "engine": int(is_connected),
-            "takes_writes": int(is_connected and parts.link.takes_writes()),
-            "engine_lag": await self._lag() if is_connected else {},
-            "connections": status.agents,
-            "agents_by_status": by_state(parts.status_table.all(), parts.registry.count()),
-            "alerts_by_level": {str(level): count for level, count in enumerate(alerts.levels) if level},
-            "latency": {"bounds_s": list(BOUNDS_S), "counts": list(alerts.waits), "sum_s": alerts.waited_s},
-            "waiting_bytes": self._waiting_bytes(),
-            "problems": len(status.problems),
-            "logged": {level: self._logged.counts[level] for level in ("warning", "error", "critical")},
-        }
+        return MetricFigures(
+            status=self._status(),
+            alerts=self._alerts(),
+            uptime_s=self._clock.monotonic() - self._started_at,
+            is_master=parts.lease.is_held(),
+            lease_changes=self._changes,
+            takes_writes=is_connected and parts.link.takes_writes(),
+            engine_lag=await self._lag() if is_connected else {},
+            agents_by_status=by_state(parts.status_table.all(), parts.registry.count()),
+            waiting_bytes=self._waiting_bytes(),
+            logged={level: self._logged.counts[level] for level in ("warning", "error", "critical")},
+        )
 
     async def _lag(self) -> dict[str, int]:
         """The number of entries that each member of the engine is behind; absent members are left out."""

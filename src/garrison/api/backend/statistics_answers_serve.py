@@ -8,6 +8,7 @@ from garrison.api.backend.dependencies import AnswerDependencies, items_answer
 from garrison.api.nodes import statistics
 from garrison.api.questions import (
     ItemList,
+    MetricFigures,
     ShowAnalysisFigures,
     ShowChannelFigures,
     ShowDaemonFigures,
@@ -18,7 +19,6 @@ from garrison.api.questions import (
 )
 from garrison.fabric.dispatcher import handler
 from garrison.ground.errors import Refused
-from garrison.ground.questions import Document
 
 TIME_FORMAT = "%Y-%m-%dT%H:%M:%S+00:00"
 
@@ -79,5 +79,5 @@ class StatisticsAnswers:
         return items_answer([statistics.remoted_stats(self._deps.status())])
 
     @handler
-    async def _metrics(self, asked: ShowMetrics) -> Document:
-        return dict(await self._deps.figures())
+    async def _metrics(self, asked: ShowMetrics) -> MetricFigures:
+        return await self._deps.figures()

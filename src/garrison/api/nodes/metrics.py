@@ -18,8 +18,9 @@ from prometheus_client import Metric as Metric
 from prometheus_client import generate_latest
 from prometheus_client.core import HistogramMetricFamily
 
+from garrison.alerts.tally import BOUNDS_S
+from garrison.api.questions import MetricFigures
 from garrison.cluster.status.report import OutputStatus
-from garrison.ground.questions import convert
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
@@ -54,43 +55,44 @@ def encode_metrics(metrics: Iterable[Metric]) -> bytes:
     return generate_latest(SimpleNamespace(collect=lambda: metrics))
 
 
-def node_metrics(report: Mapping[str, Any]) -> list[Metric]:
-    """The metrics in a node's answer to the question `metrics`."""
+def node_metrics(report: MetricFigures) -> list[Metric]:
+    """The metrics in a node's answer to `ShowMetrics`."""
     return [
         *_of_node(report),
         *_of_events(report),
         *_of_cluster(report),
-        *_of_outputs(convert(report.get("outputs", ()), list[OutputStatus])),
+        *_of_outputs(report.status.outputs),
     ]
 
 
-def _of_node(report: Mapping[str, Any]) -> list[Metric]:
-    parts = {each["name"]: each["running"] for each in report["parts"]}
+def _of_node(report: MetricFigures) -> list[Metric]:
+    parts = {each.name: each.running for each in report.status.parts}
     return [
-        one("garrison_up_seconds", "Seconds since the node started.", report["uptime_s"]),
-        one("garrison_ready", "Whether agents and tools are served.", report["ready"]),
-        one("garrison_connections", "Agents that are connected to this node.", report["connections"]),
-        one("garrison_waiting_agents", "Agents in the admission queue.", report["waiting"]),
-        one("garrison_rules", "Rules that are in use.", report["rules"]),
-        one("garrison_problems", "Problems of this node.", report["problems"]),
+        one("garrison_up_seconds", "Seconds since the node started.", report.uptime_s),
+        one("garrison_ready", "Whether agents and tools are served.", report.status.ready),
+        one("garrison_connections", "Agents that are connected to this node.", report.status.agents),
+        one("garrison_waiting_agents", "Agents in the admission queue.", report.status.waiting),
+        one("garrison_rules", "Rules that are in use.", report.status.rules),
+        one("garrison_problems", "Problems of this node.", len(report.status.problems)),
         by("part", "garrison_part_running", "Whether a part of the node runs.", parts),
         by(
             "level",
             "garrison_logged_total",
             "Warnings and errors in the node's log.",
-            report["logged"],
+            report.logged,
             "counter",
         ),
     ]
 
 
-def _of_events(report: Mapping[str, Any]) -> list[Metric]:
-    events, latency, levels = report["events"], report["latency"], report["alerts_by_level"]
+def _of_events(report: MetricFigures) -> list[Metric]:
+    events, alerts = report.status.events, report.alerts
+    levels = {level: count for level, count in enumerate(alerts.levels) if level}
     stages = {
         "received": events,
-        "judged": events - report["unjudged"],
+        "judged": events - report.status.unjudged,
         "alerted": sum(levels.values()),
-        "written": sum(latency["counts"]),
+        "written": sum(alerts.waits),
     }
     return [
         by(
@@ -101,39 +103,39 @@ def _of_events(report: Mapping[str, Any]) -> list[Metric]:
             "counter",
         ),
         by("level", "garrison_alerts_total", "Alerts by the level of their rule.", levels, "counter"),
-        one("garrison_events_waiting", "Events in the queue of the analysis.", report["unjudged"]),
+        one("garrison_events_waiting", "Events in the queue of the analysis.", report.status.unjudged),
         one(
             "garrison_outputs_waiting_bytes",
             "Bytes that wait to be written to outputs.",
-            report["waiting_bytes"],
+            report.waiting_bytes,
         ),
         histogram(
             "garrison_alert_latency_seconds",
             "Time from an event's arrival until its alert is written.",
-            latency["bounds_s"],
-            latency["counts"],
-            latency["sum_s"],
+            BOUNDS_S,
+            alerts.waits,
+            alerts.waited_s,
         ),
-        one("garrison_failed_total", "Events that could not be analyzed.", report["failed"], "counter"),
+        one("garrison_failed_total", "Events that could not be analyzed.", report.status.failed, "counter"),
         one(
             "garrison_lost_total",
             "Events that were lost with a process that ended.",
-            report["lost"],
+            report.status.lost,
             "counter",
         ),
-        one("garrison_unfinished_total", "Events that took too long.", report["unfinished"], "counter"),
+        one("garrison_unfinished_total", "Events that took too long.", report.status.unfinished, "counter"),
         by(
             "outcome",
             "garrison_responses_total",
             "Active responses ordered by rules, by outcome.",
-            report["responses"],
+            report.status.responses,
             "counter",
         ),
         by(
             "memory",
             "garrison_forgotten_total",
             "Entries that bounded memory dropped.",
-            report["forgotten"],
+            report.status.forgotten,
             "counter",
         ),
     ]
@@ -156,27 +158,27 @@ def _of_outputs(outputs: Sequence[OutputStatus]) -> list[Metric]:
     ]
 
 
-def _of_cluster(report: Mapping[str, Any]) -> list[Metric]:
+def _of_cluster(report: MetricFigures) -> list[Metric]:
     return [
-        by("status", "garrison_agents", "Agents of the cluster by state.", report["agents_by_status"]),
-        one("garrison_master", "Whether this node is the master.", report["is_master"]),
+        by("status", "garrison_agents", "Agents of the cluster by state.", report.agents_by_status),
+        one("garrison_master", "Whether this node is the master.", report.is_master),
         one(
             "garrison_lease_changes_total",
             "Changes of the master that this node saw.",
-            report["lease_changes"],
+            report.lease_changes,
             "counter",
         ),
         one(
             "garrison_engine_connected",
             "Whether the node is connected to a member of the cluster engine.",
-            report["engine"],
+            report.status.engine == "connected",
         ),
-        one("garrison_engine_takes_writes", "Whether the engine has a majority.", report["takes_writes"]),
+        one("garrison_engine_takes_writes", "Whether the engine has a majority.", report.takes_writes),
         by(
             "member",
             "garrison_engine_lag",
             "Entries that a live member of the engine is behind.",
-            report["engine_lag"],
+            report.engine_lag,
         ),
     ]
 

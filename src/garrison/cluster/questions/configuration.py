@@ -44,7 +44,7 @@ class PushConfig(SignedQuestion[PushOutcome], frozen=True):
 
 
 @row("config_rollback", Via.SOCKET)
-class RollBackConfig(SignedQuestion[PushOutcome], frozen=True):
+class RollBackConfig(SignedQuestion[PushOutcome], frozen=True, omit_defaults=True):
     """Store an earlier version under a new number; by default the one before the last push. It may be repeated."""
 
     version: int | None = None
@@ -90,7 +90,7 @@ class ListConfigVersions(Question[Sequence[ListedVersion]], frozen=True):
 
 
 @row("config_show", Via.SOCKET)
-class ShowConfig(Question[ConfigVersion], frozen=True):
+class ShowConfig(Question[ConfigVersion], frozen=True, omit_defaults=True):
     """Return one version; by default the newest."""
 
     version: int | None = None
@@ -103,7 +103,7 @@ class VersionDifference(Struct, frozen=True):
 
 
 @row("config_diff", Via.SOCKET)
-class CompareVersions(Question[VersionDifference], frozen=True):
+class CompareVersions(Question[VersionDifference], frozen=True, omit_defaults=True):
     """Return the difference of two versions; by default of the newest and the one before."""
 
     old: int | None = None
