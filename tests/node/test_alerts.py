@@ -8,6 +8,7 @@ import socket
 import threading
 import time
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -15,6 +16,7 @@ import pytest
 from garrison.demo.rehearsal import RULE, RULE_ID
 from garrison.history.folder_store import SegmentFolder
 from tests.node.test_api import client_of
+from tests.sigma.lab import rule
 from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import Cluster, cluster
 from tests.support.ports import free_ports
@@ -123,6 +125,41 @@ def test_a_rule_is_rehearsed_on_the_events_of_all_nodes(three: tuple[Cluster, di
     status = json.loads(shown.stdout)
     assert (shown.returncode, status["state"], status["over_limit"]) == (1, "done", [RULE_ID]), status
     assert sum(status["result"]["rules"][0]["after"]) == 3
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(600)
+def test_a_sigma_set_is_rehearsed_shared_and_undone(
+    three: tuple[Cluster, dict[str, int]], tmp_path: Path
+) -> None:
+    nodes, ports = three
+    api = client_of(nodes, "m1", first_password(nodes["m1"].home))
+
+    def wait_for_alerts(count: int, **query: str) -> None:
+        for port in ports.values():
+            log_in_badly(port, "intruder")
+        nodes.wait(
+            lambda: len(api.get("/x/v1/alerts", **query)["data"]["affected_items"]) == count, 200, "alerts"
+        )
+
+    def wait_for_rules(count: int) -> None:
+        nodes.wait(
+            lambda: all(nodes.ask(name, "status")["rules"] == count for name in ports), 200, "the rules"
+        )
+
+    wait_for_alerts(3, text="user intruder")
+    before = nodes.ask("m1", "status")["rules"]
+    (tmp_path / "a.yml").write_text(rule("[user intruder]", "product: linux, service: sshd", "Stranger"))
+    update = ("sigma", "update", str(tmp_path))
+    noisy = nodes.try_garrison("m1", *update, "--max-alerts-per-day", "1")
+    assert noisy.returncode == 1 and "too many alerts" in noisy.stderr, noisy
+    assert "w2 is not the master" in nodes.try_garrison("w2", *update, "--no-rehearsal").stderr
+    assert not list(nodes.folder.glob("*/etc/rules/*sigma*"))
+    assert nodes.garrison("m1", *update, "--no-rehearsal").returncode == 0
+    wait_for_rules(before + 1)
+    wait_for_alerts(3, text="Stranger")
+    assert nodes.garrison("m1", "sigma", "undo").returncode == 0
+    wait_for_rules(before)
 
 
 @pytest.mark.slow

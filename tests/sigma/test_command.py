@@ -77,3 +77,50 @@ def test_missing_rules_and_a_second_command_change_nothing(tmp_path: Path) -> No
     with SigmaSetFiles(tmp_path, "other").locked():
         assert main([*convert, write(tmp_path, "a")]) == 2
     assert [path.name for path in tmp_path.iterdir()] == ["a.yml"]
+
+
+@pytest.fixture
+def public(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return the set of a stopped node, with the rules a and b."""
+    monkeypatch.setenv("GARRISON_HOME", str(tmp_path / "home"))
+    assert main(["init", "manager", "--home", str(tmp_path / "home"), "--key", "0123456789abcdef" * 2]) == 0
+    assert main(["sigma", "update", "--no-rehearsal", write(tmp_path, "a"), write(tmp_path, "b")]) == 0
+    return tmp_path / "home/etc/rules/public.sigma.jsonl"
+
+
+def test_update_replaces_the_whole_set_and_undo_exchanges_it(
+    public: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    first = public.read_bytes()
+    update = ["sigma", "update", "--no-rehearsal", write(tmp_path, "c"), write(tmp_path, "b", "ring")]
+    capsys.readouterr()
+    assert main(update) == main(update) == 0
+    assert capsys.readouterr().out.splitlines() == [
+        "added    300002  level 12  c",
+        "changed  300001  level 12  b",
+        "removed  300000  level 12  a",
+        "1 added, 1 changed, 1 removed; 2 in the set",
+        "The set is replaced. To go back: garrison sigma undo --name public",
+        "The set stays as it is: it already has these rules.",
+    ]
+    assert main(["sigma", "undo"]) == 0 and public.read_bytes() == first
+    assert main(["sigma", "undo"]) == 0 and ids(public) == {"b": 300_001, "c": 300_002}
+
+
+def test_a_doubtful_change_leaves_all_files(
+    public: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    good, bad = write(tmp_path, "c"), write(tmp_path, "bad", source="product: toaster")
+    public.with_suffix(".previous").write_text("damaged")
+    before = {path: path.read_bytes() for path in public.parent.iterdir()}
+    for words, status, text in (
+        (["update", good], 2, "the rehearsal is not complete"),
+        (["update", good, "--no-rehearsal", "--check"], 0, "1 added, 0 changed, 2 removed"),
+        (["update", bad, "--no-rehearsal"], 2, "no rule was converted"),
+        (["update", good, bad, "--no-rehearsal", "--strict"], 1, "no refused rule"),
+        (["update", good, "--home", str(tmp_path)], 2, "ossec.conf"),
+        (["undo", "--name", "other"], 2, "no former version"),
+        (["undo"], 2, "public.sigma.previous:1"),
+    ):
+        assert main(["sigma", *words]) == status and text in "".join(capsys.readouterr())
+        assert {path: path.read_bytes() for path in public.parent.iterdir()} == before

@@ -120,7 +120,7 @@ HELP = {
     "logtest": "test which decoder and rule match a log line",
     "search": "list, count or export the alerts and events of all nodes",
     "history": "show the history of this node, or import alerts into it",
-    "sigma": "convert Sigma rules into rules for the managers",
+    "sigma": "convert Sigma rules, update a set of them, or undo that",
     "rehearse": "show the alerts that changed rules would have raised in the past",
     "hunt": "search past events for a list of addresses, domains and hashes",
     "quiet": "find silent agents, files and decoders, and rules that cannot fire",

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 from garrison.analysis.sigma.model import LAST_ID
+from garrison.cli.sigma.cluster_set import undo
 from garrison.ground.errors import GarrisonError
 from garrison.sigma.rule_ids import FIRST_ID
 
@@ -31,6 +32,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="folder of the set, such as HOME/etc/rules (default: this folder)",
     )
     convert.add_argument("--quiet", action="store_true", help="print only refused rules")
+    update = add_command("update", "replace a set of the cluster as a whole, after a rehearsal", "public")
+    _add_conversion(update)
+    update.add_argument("--since", default="7d", help="rehearse the events since then (default: %(default)s)")
+    guard = update.add_mutually_exclusive_group()
+    guard.add_argument(
+        "--max-alerts-per-day",
+        type=int,
+        metavar="N",
+        help="change no file if a rule gains alerts and raises more than N on one day",
+    )
+    guard.add_argument("--no-rehearsal", action="store_true", help="replace the set without a rehearsal")
+    undo = add_command("undo", "bring back a set as it was before its last change", "public")
+    for command in (update, undo):
+        command.add_argument("--home", help="home folder of the master (default: GARRISON_HOME)")
 
 
 def _add_conversion(parser: argparse.ArgumentParser) -> None:
@@ -72,13 +87,16 @@ def _rule_id(text: str) -> int:
 def run(options: argparse.Namespace) -> int:
     """Return the status of the subcommand; 2 if it could not do its work."""
     try:
+        if options.kind == "undo":
+            return undo(options)
         from garrison.cli.sigma import convert  # pySigma is an extra
-    except ModuleNotFoundError:
-        words = "The conversion needs pySigma, which is not installed: pip install 'garrison[sigma]'"
-        print(f"ERROR: {words}", file=sys.stderr)
+
+        return convert.add(options) if options.kind == "convert" else convert.update(options)
+    except ModuleNotFoundError as error:
+        print(
+            f"ERROR: The conversion needs pySigma: pip install 'garrison[sigma]' ({error})", file=sys.stderr
+        )
         return 2
-    try:
-        return convert.run(options)
     except (GarrisonError, OSError) as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return 2

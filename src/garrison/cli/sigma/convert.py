@@ -1,4 +1,4 @@
-"""`garrison sigma convert`: converts files of Sigma rules and adds them to a set."""
+"""`garrison sigma convert` and `update`: convert files of Sigma rules, and add them to a set or replace it."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ import msgspec
 
 from garrison.analysis.sigma.model import encode_set
 from garrison.analysis.source import SourceFile
+from garrison.cli.rehearsal.rehearse import rehearse_files
+from garrison.cli.sigma.cluster_set import change_lines, files_of, require_master
 from garrison.cli.sigma.set_files import SigmaSetFiles, read_rules
+from garrison.cluster.control.client import find_home
 from garrison.ground.errors import PeerError, RuleError, StoreError
 from garrison.ground.log import printable
 from garrison.sigma.convert import MAX_FILE_BYTES, Conversion, SourceOptions, convert
@@ -22,18 +25,18 @@ MAX_FILES = 20_000
 SUFFIXES = (".yml", ".yaml")
 
 
-def run(options: argparse.Namespace) -> int:
+def add(options: argparse.Namespace) -> int:
     """Add the rules to the set; return 1 if some were refused."""
     files = SigmaSetFiles(options.out, options.name)
     if options.check:
-        return int(bool(convert_files(options, files.numbers(options.first_id)).refused))
+        return int(bool(_convert_files(options, files.numbers(options.first_id)).refused))
     options.out.mkdir(parents=True, exist_ok=True)
     with files.locked():
         present, faults = read_rules(files.path)
         if faults:
             raise RuleError(faults)
         numbers = files.numbers(options.first_id)
-        conversion = convert_files(options, numbers)
+        conversion = _convert_files(options, numbers)
         if options.strict and conversion.refused:
             return 1
         files.replace(encode_set((present | conversion.rules).values()), numbers)
@@ -42,7 +45,42 @@ def run(options: argparse.Namespace) -> int:
     return int(bool(conversion.refused))
 
 
-def convert_files(options: argparse.Namespace, numbers: RuleNumbers) -> Conversion:
+def update(options: argparse.Namespace) -> int:
+    """Replace the set; return 1 if `--strict` or the limit of alerts kept it, and 2 without a complete rehearsal."""
+    home = find_home(options.home)
+    files = files_of(home, options.name)
+    with files.locked():
+        numbers = files.numbers(options.first_id)
+        conversion = _convert_files(options, numbers)
+        if not conversion.rules:
+            raise PeerError("no rule was converted, so the set stays as it is")
+        if options.strict and conversion.refused:
+            return _unchanged(1, "--strict allows no refused rule")
+        text = encode_set(conversion.rules.values())
+        if text == files.text():
+            return _unchanged(0, "it already has these rules")
+        print(*change_lines(read_rules(files.path)[0], conversion.rules), sep="\n", flush=True)
+        if not options.no_rehearsal:
+            changed, limit = {str(files.path.relative_to(home)): text}, options.max_alerts_per_day
+            status = rehearse_files(home, changed, since=options.since, max_alerts_per_day=limit)
+            if status == 1:
+                return _unchanged(1, "a rule raises too many alerts")
+            if status:
+                return _unchanged(2, "the rehearsal is not complete; --no-rehearsal skips it")
+        if options.check:
+            return _unchanged(0, "--check was given")
+        require_master(home)  # only now, because the master can change during a long rehearsal
+        files.replace(text, numbers)
+    print(f"The set is replaced. To go back: garrison sigma undo --name {options.name}")
+    return 0
+
+
+def _unchanged(status: int, reason: str) -> int:
+    print(f"The set stays as it is: {reason}.", file=sys.stderr if status else sys.stdout)
+    return status
+
+
+def _convert_files(options: argparse.Namespace, numbers: RuleNumbers) -> Conversion:
     """Return the conversion of the command's files, and print its refusals and counts."""
     source_options = SourceOptions(decoder=options.decoder, names=_names(options.fields))
     conversion = convert(map(_read, _paths(options.files)), source_options, numbers.number_of)
