@@ -97,13 +97,16 @@ def test_a_failed_node_is_reported_and_an_error_when_all_fail(tmp_path: Path) ->
 def test_a_node_that_is_down_is_named_and_the_answer_is_not_complete(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
-            node.cluster.down.append(NodeInfo(name="node03", address="192.0.2.3", left_at=1.8e9))
+            node.cluster.down.append(
+                NodeInfo(name="node03", address="192.0.2.3", left_at=1.8e9, history_since=1_700_000_000)
+            )
             node.alerts.answer = lambda name, asked: found(hit(5))
             answer = await node.call("GET", ALERTS)
             data = answer["data"]
             assert answer["message"].startswith("Some alerts are missing")
             assert data["is_complete"] is False and len(data["affected_items"]) == 2
             fault = data["nodes"]["node03"]["fault"]
+            assert "holds records from 2023-11-14T22:13:20Z on" in fault
             assert "down since 2027-01-15T08:00:00Z" in fault and "garrison cluster dismiss node03" in fault
             data = (await node.call("GET", ALERTS, {"node": "node02"}))["data"]
             assert data["is_complete"] is True, "nobody asked for the alerts of node03"
@@ -168,7 +171,7 @@ def test_only_alerts_of_readable_agents_are_asked_for(tmp_path: Path) -> None:
         async with api_node(tmp_path) as node:
             furnish(node)
             token = await node.user_with("reader", READS_BLUE)
-            for path in (ALERTS, f"{ALERTS}/histogram"):
+            for path in (ALERTS, f"{ALERTS}/histogram", "/x/v1/events", "/x/v1/events/count"):
                 await node.call("GET", path, token=token)
                 readable = node.alerts.asked[-1][1].filter.readable
                 assert set(readable) == {"001", "005", "007", "008", "009", "010"}

@@ -13,6 +13,7 @@ from garrison.config.model import HistoryConfig, RetentionConfig
 from garrison.ground.clock import SystemClock
 from garrison.history.keeper_serve import HistoryKeeper
 from garrison.history.logs_load import log_paths
+from garrison.history.reader_load import HistoryReader
 from garrison.history.retention import StoredFile, expired
 from garrison.history.segments import DAY_MS, Kind
 from garrison.history.upkeep_store import own_surveys, tidy
@@ -27,11 +28,11 @@ def stored(kind: Kind, days: int) -> StoredFile:
 
 
 def test_each_limit_deletes_the_oldest_files() -> None:
-    files = [stored("events", days) for days in (1, 20, 31)] + [
+    files = [stored("events", days) for days in (1, 2, 20, 31)] + [
         stored("alerts", days) for days in (1, 25, 40)
     ]
     config = HistoryConfig(alerts=RetentionConfig(max_age_s=365 * 86400, max_bytes=200))
-    assert expired(files, config, NOW_MS, 1500) == {
+    assert expired(files, config, NOW_MS, 2000) == {
         stored("events", 31): "<events><max_age>",
         stored("alerts", 40): "<alerts><max_size>",
         stored("events", 20): "<max_disk_percent>",
@@ -86,3 +87,13 @@ def test_a_round_seals_a_closed_spool_deletes_it_and_finds_a_changed_byte(tmp_pa
     sealed.write_bytes(sealed.read_bytes().replace(b"hello", b"jello"))
     asyncio.run(keeper.round())
     assert f"{sealed.stem}.damaged" in keeper.problems[0]
+
+
+def test_a_long_reader_keeps_only_the_spool_files_that_it_knows(tmp_path: Path) -> None:
+    spool(tmp_path, [arrived(alert(NOON - 86400))])
+    known = log_paths(tmp_path, "events")
+    with HistoryReader(tmp_path, "events", 0, NOON) as reader:
+        spool(tmp_path, [arrived(alert(NOON))])
+        seal_all(tmp_path)
+        tidy(tmp_path, HistoryConfig(), NOW_MS)
+        assert (log_paths(tmp_path, "events"), reader.count(), reader.faults) == (known, 1, [])

@@ -48,7 +48,10 @@ PATHS = TLS_FILES | frozenset(
 MEMBERSHIP = frozenset({"cluster/key", "cluster/nodes"})
 """Options that decide about the cluster of a node."""
 
-_PROTECTED = PROGRAMS | PATHS | MEMBERSHIP
+BUCKET = "history/s3"
+"""The option that sends all events away, signed with the host's own cloud role."""
+
+_PROTECTED = PROGRAMS | PATHS | MEMBERSHIP | {BUCKET}
 _SHOWN_CHARS = 80
 _EXCEPTIONS = "upload_configuration.remote_commands.%s.exceptions"
 
@@ -71,7 +74,8 @@ def refused_settings(
         is_allowed = option in PATHS and _is_inside(value, home)
         if value and not is_allowed and (option, value) not in known:
             section, *_, name = option.split("/")
-            shown = "" if option in MEMBERSHIP else f": {printable(value, _SHOWN_CHARS)}"  # one is a secret
+            has_secret = option in MEMBERSHIP or option == BUCKET
+            shown = "" if has_secret else f": {printable(value, _SHOWN_CHARS)}"
             found.append(
                 Fault(
                     path=path,
@@ -84,6 +88,8 @@ def refused_settings(
 
 
 def _named_by(option: str) -> str:
+    if option == BUCKET:
+        return "another bucket"
     if option in MEMBERSHIP:
         return "another cluster"
     return "a program" if option in PROGRAMS else "a path outside of the home folder"

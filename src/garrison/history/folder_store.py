@@ -153,12 +153,13 @@ def checksum_of(path: Path) -> str:
 
 
 @contextmanager
-def locked(folder: Path, mode: int) -> Iterator[bool]:
-    """Hold a `flock` on a folder; the value is False when `LOCK_NB` did not get it.
+def locked(path: Path, mode: int) -> Iterator[bool]:
+    """Hold a `flock` on a file or folder; the value is False when `LOCK_NB` did not get it.
 
-    A writer locks `logs/history`. Readers share a lock on `logs`, so that no replaced file is removed under them.
+    A writer locks `logs/history`. Readers share a lock on `logs`, so that no replaced segment is removed under them.
+    They lock the spool file by file, because it would fill the disk during a long rehearsal.
     """
-    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
         is_held = False
         with suppress(BlockingIOError):

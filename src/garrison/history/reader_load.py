@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import fcntl
 from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +22,7 @@ from garrison.ground.errors import StoreError
 from garrison.history.columns import computed, parsed
 from garrison.history.engine_load import PARQUET, HistoryEngine, file_list
 from garrison.history.folder_store import SegmentFolder, locked
+from garrison.history.logs_load import log_paths
 from garrison.history.parts_load import HistoryPart, batched, find_parts, sealed_part
 from garrison.history.segments import MAX_MS, Kind, Segment
 from garrison.history.text import from_engine_text
@@ -29,6 +30,8 @@ from garrison.history.text import from_engine_text
 Row = tuple[Any, ...]
 BATCH_ROWS = 500
 """Half makes twice as many calls; twice holds more records in memory."""
+MAX_LOCKED = 256
+"""Files of the spool that a reader keeps. Half may miss events of a long backlog; twice may use up its descriptors."""
 _OF_AGENTS = '"agent.id" IN (SELECT unnest(?::VARCHAR[]))'
 
 
@@ -48,6 +51,11 @@ class HistoryReader:
     def __enter__(self) -> HistoryReader:
         with ExitStack() as stack:
             stack.enter_context(locked(self.folder.logs, fcntl.LOCK_SH))
+            for _, path in (
+                log_paths(self.folder.logs, "events")[-MAX_LOCKED:] if self.folder.kind == "events" else ()
+            ):
+                with suppress(OSError):  # `find_parts` reports a file that is needed and cannot be read
+                    stack.enter_context(locked(path, fcntl.LOCK_SH))
             self.parts, self.faults = find_parts(self.folder, self._since_ms, self._until_ms)
             self.engine = HistoryEngine(self.folder.logs)
             stack.callback(self.engine.close)

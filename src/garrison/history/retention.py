@@ -53,23 +53,19 @@ def expired(
         if limits.max_bytes:
             found |= dict.fromkeys(_beyond(own, limits.max_bytes), f"<{kind}><max_size>")
         found |= {each: f"<{kind}><max_age>" for each in own if each.last_ms < horizon}
-    # Age counts as a share of `max_age`. Else a flood of events would delete all alerts that are older than the flood.
-    left = sorted(
-        (each for each in files if each not in found),
-        key=lambda each: (now_ms - each.last_ms) / limits_of(config, each.kind).max_age_s,
-    )
-    return found | dict.fromkeys(
-        _after(left, disk_bytes * config.max_disk_percent // 100), "<max_disk_percent>"
-    )
+    # Each kind may use half of the room, and all that the other leaves. Else a flood of events would delete all alerts.
+    left, room = [each for each in files if each not in found], disk_bytes * config.max_disk_percent // 100
+    for kind in KINDS:
+        own_room = max(room // 2, room - sum(each.size_bytes for each in left if each.kind != kind))
+        found |= dict.fromkeys(
+            _beyond((each for each in left if each.kind == kind), own_room), "<max_disk_percent>"
+        )
+    return found
 
 
 def _beyond(files: Iterable[StoredFile], max_bytes: int) -> Iterator[StoredFile]:
-    return _after(sorted(files, reverse=True), max_bytes)
-
-
-def _after(files: Iterable[StoredFile], max_bytes: int) -> Iterator[StoredFile]:
-    """Yield the files that follow the first `max_bytes`."""
-    for each in files:
+    """Yield the files that are older than the newest `max_bytes`."""
+    for each in sorted(files, reverse=True):
         max_bytes -= each.size_bytes
         if max_bytes < 0:
             yield each

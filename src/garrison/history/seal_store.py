@@ -22,8 +22,17 @@ from garrison.history.columns import parsed
 from garrison.history.engine_load import PARQUET, HistoryEngine, file_list
 from garrison.history.folder_store import FILE_MODE, SegmentFolder, checksum_of, locked, make_root
 from garrison.history.logs_load import BLOCK_BYTES, SourceLogFile
-from garrison.history.segments import GONE, MAX_SEGMENT_BYTES, NO_END, WORDS, Segment, by_source, current
-from garrison.history.text import words_of
+from garrison.history.segments import (
+    GONE,
+    MAX_SEGMENT_BYTES,
+    NO_END,
+    WORDS,
+    Kind,
+    Segment,
+    by_source,
+    current,
+)
+from garrison.history.text import address_words, words_of
 
 MAX_MEMORY = "512MB"
 """Half cannot sort a whole segment, so that segments become small; twice takes memory from the node."""
@@ -65,7 +74,7 @@ def seal(folder: SegmentFolder, log: SourceLogFile, max_bytes: int = MAX_SEGMENT
     try:
         with _writing(folder.logs) as engine:
             for begin, end in log.open_ranges(by_source(folder.segments()).get(log.source, [])):
-                for size, lines, words in _filled(engine, log.blocks(begin, end), max_bytes):
+                for size, lines, words in _filled(engine, folder.kind, log.blocks(begin, end), max_bytes):
                     draft = Segment(log.changed_ms, log.changed_ms, 0, lines, log.source, begin, begin + size)
                     yield _write(engine, folder, draft, words, parsed(folder.kind, engine.lines_path))
                     begin += size
@@ -82,7 +91,7 @@ def seal(folder: SegmentFolder, log: SourceLogFile, max_bytes: int = MAX_SEGMENT
 
 
 def _filled(
-    engine: HistoryEngine, blocks: Iterator[bytes], max_bytes: int
+    engine: HistoryEngine, kind: Kind, blocks: Iterator[bytes], max_bytes: int
 ) -> Iterator[tuple[int, int, set[bytes]]]:
     """Fill the engine with the lines of one segment after the other; yield their bytes, their number and their words."""
     while True:
@@ -92,7 +101,7 @@ def _filled(
             for block in blocks:
                 size, lines = size + len(block), lines + engine.add(block)
                 if len(words) <= MAX_WORDS:
-                    words |= words_of(block)
+                    words.update(words_of(block), address_words(block) if kind == "events" else ())
                 if size + BLOCK_BYTES > max_bytes:
                     break
         except StoreError as error:

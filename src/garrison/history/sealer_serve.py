@@ -28,7 +28,9 @@ def seal_due(logs: Path, now_ms: int, seal_after_s: int) -> Iterator[str]:
     ]
     for folder, file in filter(None, chain.from_iterable(zip_longest(*reversed(due)))):
         try:
-            list(seal(folder, file))
+            for _ in seal(folder, file):
+                if time.monotonic() > deadline and not file.is_compressed:  # gzip cannot go on in the middle
+                    return
         except (StoreError, MemoryError) as error:
             yield str(error)
         if time.monotonic() > deadline:

@@ -15,6 +15,7 @@ from io import BytesIO
 _REPLACEMENT_BASE = 0x10FF00
 _FOREIGN = re.compile("[\udc80-\udcff\U0010ff80-\U0010ffff]+")
 _REPLACEMENTS = re.compile("[\U0010ff80-\U0010ffff]+")
+_ADDRESS_END = re.compile(rb"\.[0-9]+\.[0-9]+\.[0-9]+")
 _DIGITS = string.digits.encode()
 _LETTERS = bytes(byte | 0x20 if chr(byte) in string.ascii_letters else 0x20 for byte in range(256))
 
@@ -59,3 +60,8 @@ def words_of(lines: bytes) -> set[bytes]:
     """
     different = set(BytesIO(lines.translate(None, _DIGITS)))
     return set(b" ".join(different).translate(_LETTERS).split())
+
+
+def address_words(lines: bytes) -> set[bytes]:
+    """Return each IPv4 address without its first number, because a pattern that begins with a dot is far faster."""
+    return set(_ADDRESS_END.findall(lines))

@@ -20,7 +20,6 @@ from garrison.history.segments import (
     KINDS,
     MAX_SEGMENT_BYTES,
     SEAL_BYTES,
-    SEALED,
     WORDS,
     Segment,
     by_source,
@@ -116,6 +115,8 @@ def tidy(logs: Path, config: HistoryConfig, now_ms: int) -> None:
     with locked(logs, fcntl.LOCK_EX | fcntl.LOCK_NB) as has_no_reader:
         for survey in surveys if has_no_reader else ():
             _remove_replaced(survey)
+    for survey in surveys:
+        _remove_sealed_spool(survey)
     files = [file for survey in surveys for file in _stored(survey)]
     deleted: dict[tuple[str, str], list[StoredFile]] = {}
     for file, option in expired(files, config, now_ms, shutil.disk_usage(logs).total).items():
@@ -154,12 +155,15 @@ def _remove_replaced(survey: FolderSurvey) -> None:
         is_mark = each.state == GONE and bool(each.source in sources or folder.owner or survey.faults)
         if each not in needed and not is_mark:
             folder.remove(each)
-    for file in survey.files if folder.kind == "events" else ():
+
+
+def _remove_sealed_spool(survey: FolderSurvey) -> None:
+    of_source = by_source(current(survey.segments))
+    for file in survey.files if survey.folder.kind == "events" else ():
         if survey.is_closed(file) and not survey.open_ranges(file):
-            if all(
-                folder.verify(each) for each in needed if each.source == file.source and each.state == SEALED
-            ):
-                file.path.unlink(missing_ok=True)
+            with locked(file.path, fcntl.LOCK_EX | fcntl.LOCK_NB) as has_no_reader:
+                if has_no_reader and all(map(survey.folder.verify, of_source.get(file.source, []))):
+                    file.path.unlink()
 
 
 def _stored(survey: FolderSurvey) -> list[StoredFile]:

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from garrison.history.parts_load import HistoryPart, batched
 from garrison.history.reader_load import HistoryReader
 from garrison.history.segments import current
-from garrison.history.text import words_of
+from garrison.history.text import address_words, words_of
 from garrison.search.gather import CountResult, FindResult, ValuesResult
 from garrison.search.lines import record_line
 from garrison.search.messages import (
@@ -58,6 +58,8 @@ def _lines_with(texts: list[bytes], block: bytes) -> bytes:
 def _candidates(reader: HistoryReader, wanted: AlertFilter) -> list[HistoryPart]:
     """Return the parts without the segments that lack a word of the filter."""
     words = words_of(b"\n".join(needed_texts(wanted)))
+    if wanted.kind == "events":
+        words |= address_words(wanted.address.encode())
 
     def may_match(part: HistoryPart) -> bool:
         known = reader.folder.words(part.segments[0]) if words and part.segments else None
