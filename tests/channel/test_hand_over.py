@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from garrison.channel import intake_server
 from garrison.channel.draining_connections import CLOSE_AFTER_S, CLOSE_AT_LAST_S
 from garrison.channel.intake_server import MAX_FULL_S
 from garrison.ground.tasks import start
@@ -181,6 +182,29 @@ def test_agents_that_speak_udp_are_told_to_come_anew(tmp_path: Path) -> None:
             assert await agent.receive() == control.FORCE_RECONNECT
             assert node.server.connected() == 0
             await until(lambda: len(node.events) == 50, what="the datagrams that waited in the kernel")
+            agent.close()
+
+    scene(play())
+
+
+def test_events_over_udp_are_kept_without_room_up_to_a_limit(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(intake_server, "MAX_UDP_OVERFLOW_BYTES", 20 * intake_server.EVENT_OVERHEAD_BYTES)
+
+    async def play() -> None:
+        async with running(Node(tmp_path, protocols=BOTH)) as node:
+            agent = UdpAgent(WEB, node.port)
+            agent.send(control.encode_startup("v4.14.7"))
+            await agent.receive()
+            node.free.clear()
+            agent.send(b"1:a:first")
+            await until(lambda: node.events)
+            for _ in range(30):
+                agent.send(b"1:a:more")
+            await until(lambda: (len(node.events), node.server.dropped_events()) == (21, 10))
+            node.free.set()
+            await until(lambda: "10 events of agents over UDP were lost" in caplog.text)
             agent.close()
 
     scene(play())

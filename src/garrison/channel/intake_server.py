@@ -33,6 +33,13 @@ MAX_GATHERED = 512
 MAX_RECEIVED_BYTES = 1 << 20
 """Data that waits to be processed. Half of it ends the collecting sooner under load; twice needs more memory."""
 
+MAX_UDP_OVERFLOW_BYTES = 16 << 20
+"""Events over UDP that are still taken without room, because their agents cannot be slowed down. It covers MAX_FULL_S
+at 2,500 events a second. Half of it loses events of smaller fleets; twice needs more memory while a disk fails."""
+
+EVENT_OVERHEAD_BYTES = 512
+"""Memory of an event beside its text."""
+
 log = ProgramAdapter(__name__, "wazuh-remoted")
 
 
@@ -70,6 +77,7 @@ class EventIntake:
         """Peers that sent the events in `_events`."""
         self._passed_on = 0
         self._is_full = False
+        self._overflow_bytes = 0
         self.paused: set[Peer] = set()
         """Peers that are not read because their events found no room."""
         self.reads = 0
@@ -158,12 +166,16 @@ class EventIntake:
     # -- events -------------------------------------------------------------------------------------------------
 
     def deliver(self, peer: Peer, events: tuple[AgentEvent, ...]) -> None:
-        """Takes events. Events that came over UDP are dropped while there is no room."""
+        """Takes events. Events that came over UDP are dropped beyond MAX_UDP_OVERFLOW_BYTES without room."""
         if peer.is_udp and self._is_full:
-            if self.dropped_events == 0:
+            if self._overflow_bytes >= MAX_UDP_OVERFLOW_BYTES:
+                self.dropped_events += len(events)
+                return
+            self._overflow_bytes += sum(
+                len(each.location) + len(each.text) + EVENT_OVERHEAD_BYTES for each in events
+            )
+            if self._overflow_bytes >= MAX_UDP_OVERFLOW_BYTES:
                 log.warning("Message queue is full (%d). Events may be lost.", self._queue_size)
-            self.dropped_events += len(events)
-            return
         self._scheduler.spend(len(events))
         self._schedule_round()
         self._events += events
@@ -191,15 +203,17 @@ class EventIntake:
         self._deps.count(self._passed_on + len(self._events) + self._received_frames)
 
     async def _resume_when_there_is_room(self) -> None:
-        waits = TaskSet("room")
+        waits, dropped_before = TaskSet("room"), self.dropped_events
         try:
             room = waits.start(self._deps.events.room(), name="room")
             if await first_of(room, self._deps.clock.sleep(MAX_FULL_S)) is not room:
                 self._on_overload()
             await room
         finally:
+            if dropped := self.dropped_events - dropped_before:
+                log.warning("%d events of agents over UDP were lost while the queue was full.", dropped)
             await waits.end()
-        self._is_full = False
+        self._is_full, self._overflow_bytes = False, 0
         paused, self.paused = self.paused, set()
         for peer in paused:
             if peer.session.has_backlog:
