@@ -280,6 +280,7 @@ def test_membership(tmp_path: Path) -> None:
             1710: ["none"],
             1734: ["red"],
         }
+        assert (await node.call("DELETE", "/agents/001/group"))["data"]["affected_items"] == ["blue"]
         all_blue = await node.call("DELETE", "/agents/group", {"group_id": "blue", "agents_list": "all"})
         assert (
             all_blue["data"]["affected_items"] == ["001", "005", "007", "008", "009"]

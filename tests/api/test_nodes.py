@@ -97,6 +97,8 @@ def test_many_nodes(tmp_path: Path) -> None:
             "node_type": "worker",
             "status": "connected",
         }
+        types = await node.call("GET", "/cluster/nodes", {"select": "type", "sort": "-"})
+        assert types["data"]["affected_items"][-1] == {"type": "master"}
         assert (await node.call("GET", "/cluster/nodes", {"type": "master"}))["data"][
             "total_affected_items"
         ] == 1
@@ -263,6 +265,9 @@ def test_configuration_as_objects_without_its_secrets() -> None:
     assert found["cluster"] == {"key": "*****", "node_name": "n", "port": "1516"}
     assert found["integration"][0]["api_key"] == "*****" and len(found["localfile"]) == 2
     assert xml_json.sections(roots, shows_secrets=True)["cluster"]["key"] == "0123456789abcdef"
+    more = r'<wodle name="osquery"><a>b</a></wodle><localfile><query>\<Query/></query></localfile>'
+    found = xml_json.sections([decode_xml(more, "x")])
+    assert found["osquery"]["a"] == "b" and found["localfile"] == [{"query": "<Query/>"}]
     masked = xml_json.masked(CONF)
     assert (
         "0123456789abcdef" not in masked

@@ -134,6 +134,8 @@ def test_groups_requirements_and_parents(tmp_path: Path) -> None:
 
         assert failed(await node.call("GET", "/rules", {"rule_ids": "5,100010"})) == {1208: [5]}
         assert await items("/rules/groups") == ["mail", "off", "other", "queue", "s"]
+        assert await items("/rules/groups", {"sort": "-", "limit": 2}) == ["s", "queue"]
+        assert [each["filename"] for each in await items("/lists/files")] == ["scanners", "more"]
         assert await items("/rules/requirement/nist-800-53") == ["AU.6"]
         await node.call("GET", "/rules/requirement/iso", status=400)
         await node.call("GET", "/rules", {"level": "x"}, status=400)

@@ -17,12 +17,12 @@ from garrison.config.xml import XmlElement
 MASK = "*****"
 
 MANY = frozenset(
-    "localfile command active-response wodle remote syslog_output email_alerts integration output reports socket".split()
+    "localfile command active-response remote syslog_output email_alerts integration output reports socket".split()
 )
 """Sections that may be repeated, which are always lists."""
 
 MANY_INSIDE = frozenset(
-    "directories ignore nodiff registry registry_ignore white_list query policy rule_dir decoder_dir list rule_include "
+    "directories ignore nodiff registry registry_ignore white_list policy rule_dir decoder_dir list rule_include "
     "rule_exclude decoder_exclude decoder_include node server allowed-ips denied-ips exclude protocol".split()
 )
 """Elements of a section that are always lists."""
@@ -43,6 +43,8 @@ def _members(element: XmlElement, way: str, *, shows_secrets: bool) -> Any:
     if not element.children:
         is_masked = element.text and not shows_secrets and is_secret(f"{way}/{element.name}")
         text = MASK if is_masked else element.text
+        if element.name == "query":
+            text = text.replace("\\<", "<")
         return {**element.attributes, "item": text} if element.attributes else text
     found: dict[str, Any] = dict(element.attributes)
     for child in element.children:
@@ -58,20 +60,24 @@ def _members(element: XmlElement, way: str, *, shows_secrets: bool) -> Any:
 
 
 def sections(roots: Iterable[XmlElement], *, shows_secrets: bool = False) -> dict[str, Any]:
-    """All sections by name. Repeated sections that are no lists are merged, and later values win."""
+    """All sections by name; a `<wodle>` has the name of its module.
+
+    Repeated sections that are no lists are merged, and later values win.
+    """
     found: dict[str, Any] = {}
     for root in roots:
         for child in root.children:
             value = section(child, shows_secrets=shows_secrets)
-            before = found.get(child.name)
-            if child.name in MANY:
-                found[child.name] = [*(before or []), value]
+            name = child.attributes.get("name", "wodle") if child.name == "wodle" else child.name
+            before = found.get(name)
+            if name in MANY:
+                found[name] = [*(before or []), value]
             elif isinstance(value, list):
-                found[child.name] = [*(before or []), *value]
+                found[name] = [*(before or []), *value]
             elif isinstance(before, dict) and isinstance(value, dict):
-                found[child.name] = {**before, **value}
+                found[name] = {**before, **value}
             else:
-                found[child.name] = value
+                found[name] = value
     return found
 
 
