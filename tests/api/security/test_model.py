@@ -426,10 +426,7 @@ def test_changes_of_users_roles_and_policies(tmp_path: Path) -> None:
             assert await code("POST", "/security/users", status=400) == 0
             assert await code("PUT", "/security/users/100", body={}, status=400) == 4001
             assert await code("PUT", "/security/users/999", body={"password": "Another.Passw0rd"}) == 5001
-            assert (
-                await code("PUT", "/security/users/2", body={"password": "Another.Passw0rd"}, status=400)
-                == 5011
-            )
+            assert await code("PUT", "/security/users/2", body={"password": "Another.Passw0rd"}) == 0
             assert await code("PUT", "/security/users/1/run_as", {"allow_run_as": "false"}) == 5010
             assert await code("DELETE", "/security/users", {"user_ids": "1"}) == 5004
             assert await code("DELETE", "/security/users", {"user_ids": "999"}) == 5001
@@ -556,6 +553,23 @@ def test_an_administrator_of_users_gets_no_rights_of_others(tmp_path: Path) -> N
             # Then this user's password gives an administrator's rights.
             other = await _built_in(node, "other-users-admin", 3)
             await node.call("PUT", "/security/users/101", body=hostile, token=other, status=403)
+            refused = await node.call("PUT", "/security/users/2", body=hostile, token=as_elastic, status=400)
+            assert refused["error"] == 5011
+
+            # A dashboard logs people in as its own user. They must not set this user's password.
+            await node.call(
+                "POST", "/security/rules", body={"name": "desk", "rule": {"FIND": {"team": "desk"}}}
+            )
+            await node.call("POST", "/security/roles/100/rules", {"rule_ids": "100"})
+            policies = ",".join(map(str, security.roles[3].policies))
+            await node.call("POST", "/security/roles/100/policies", {"policy_ids": policies})
+            reply = await node.log_in("wazuh", node.words["wazuh"], path=path, body={"team": "desk"})
+            desk = json.loads(reply.body)["data"]["token"]
+            for number in (1, 2):
+                refused = await node.call(
+                    "PUT", f"/security/users/{number}", body=hostile, token=desk, status=403
+                )
+                assert "can set this password" in refused["detail"]
 
     run(work())
 

@@ -163,7 +163,8 @@ _TABLE = """
 5008 - you cannot delete yourself
 5009 400 the password must have 8 to 64 characters
 5010 - this user's right to give an authorization context cannot be changed
-5011 400 administrators are changed by themselves only
+5011 400 only built-in administrators may change the passwords of each other
+5090 400 the present password is wrong
 6000 403 too many failed attempts to log in from your address
 6001 429 too many requests
 6002 406 the body is not of the declared type
@@ -325,7 +326,8 @@ _REMEDIES = """
 5008 let another administrator delete you
 5009 use 8 to 64 characters
 5010 name users with an id of 100 and more
-5011 log in as this user to change the password
+5011 log in as a built-in administrator
+5090 give the password with which you logged in
 6000 wait until the block is over
 6001 wait until the minute is over
 6004 log in without a context, or let an administrator set allow_run_as

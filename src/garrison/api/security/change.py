@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any, Literal, TypeVar
 
 from garrison.api.http.envelope import Failures
-from garrison.api.http.errors import failure, malformed
+from garrison.api.http.errors import failure
 from garrison.api.security import context
 from garrison.api.security.model import KINDS, Security, SecurityRole, SecurityRule, User, end_tokens
 from garrison.api.security.rights import Policy, is_action, is_resource
@@ -149,16 +149,18 @@ def _demand_free(things: Iterable[Any], name: str, own: int | None, code: int) -
 def read_policy(content: dict[str, Any]) -> tuple[tuple[str, ...], tuple[str, ...], str]:
     """Check a policy and return (actions, resources, effect); actions and types become lower case.
 
-    Error 4006 for a value that is not allowed, 400 without a number for a wrong format.
+    Error 4006 for a wrong format, and for a value that is not allowed.
     """
     if set(content) != {"actions", "resources", "effect"}:
-        raise malformed("policy: it must have exactly the members actions, resources and effect")
+        raise failure(4006, "policy: it must have exactly the members actions, resources and effect")
     actions, resources, effect = content["actions"], content["resources"], content["effect"]
     for each in (actions, resources):
         if not isinstance(each, list) or not 0 < len(each) <= MAX_POLICY_PARTS:
-            raise malformed(f"policy: actions and resources must be lists of 1 to {MAX_POLICY_PARTS} texts")
+            raise failure(
+                4006, f"policy: actions and resources must be lists of 1 to {MAX_POLICY_PARTS} texts"
+            )
         if not all(isinstance(one, str) and len(one) <= 512 for one in each):
-            raise malformed("policy: actions and resources must be lists of texts")
+            raise failure(4006, "policy: actions and resources must be lists of texts")
     actions, resources = [one.lower() for one in actions], [_with_plain_type(one) for one in resources]
     effect = effect.lower() if isinstance(effect, str) else effect
     if effect not in ("allow", "deny"):

@@ -109,7 +109,10 @@ def _thing_routes() -> list[Route]:
         )
     )
     kinds: tuple[Kind, ...] = ("users", "roles", "policies", "rules")
-    policy, rule = BodyMember(name="policy", kind="object"), BodyMember(name="rule", kind="object")
+    actions = BodyMember(name="actions", kind="strings", required=True)
+    members = (actions, replace(actions, name="resources"), BodyMember(name="effect", required=True))
+    policy = BodyMember(name="policy", kind="object", members=members)
+    rule = BodyMember(name="rule", kind="object")
     needed = [replace(each, required=True) for each in (policy, rule)]
     found = []
     for kind in kinds:

@@ -137,7 +137,7 @@ async def change_password(call: Call, api: Api) -> dict[str, Any]:
     except ApiError as error:
         if error.status != 401:
             raise
-        raise ApiError(400, "the present password is wrong", title="Bad Request") from error
+        raise failure(5090) from error
     password_hash = await api.accounts.hashed(call.body["password"])
 
     def make(security: Security) -> tuple[Security, None]:

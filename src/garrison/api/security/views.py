@@ -106,7 +106,10 @@ async def _add_item(
 
 
 async def change_user(call: Call, api: Api) -> Answer:
-    """Set a user's password. Built-in administrators can only change their own."""
+    """Set a user's password. Only built-in administrators may change those of built-in administrators.
+
+    A log-in with an authorization context does not count as its user, because it may have fewer rights.
+    """
     number, texts = int(call["user_id"]), result_texts("users", "were changed")
     call.rights.demand("security:update", {"user:id": [str(number)]})
     password = call.body.get("password")
@@ -118,8 +121,9 @@ async def change_user(call: Call, api: Api) -> Answer:
     if user is None:
         failures.add(str(number), 5001)
         return envelope.list_result([], failures, texts)
-    if call.caller.user.id != number:
-        if is_reserved(number):
+    caller = call.caller
+    if caller.user.id != number or caller.is_run_as:
+        if is_reserved(number) and not is_reserved(caller.user.id):
             raise failure(5011)
         _check_may_set_password(call, api.accounts.store.security(), user)
     password_hash = await api.accounts.hashed(password)
