@@ -41,10 +41,10 @@ ALERTING = 0.58
 A_SECOND = 1_000
 """How many events come in a second of the arrivals' own time: a busy node, not one event a second."""
 
-LEAST_EVENTS = 2_000
+MIN_EVENTS = 2_000
 """Shorter streams are repeated, so that a round is long enough to be measured."""
 
-LEAST_OF = 3
+BEST_OF = 3
 """Runs of each stage; the quickest one counts."""
 
 
@@ -144,7 +144,7 @@ def _timed(work: Callable[[], Any]) -> tuple[Any, float]:
 
 def measure(name: str, logs: list[bytes], program: Program, rounds: int) -> Result:
     """The stream judged `rounds` times, and once more for the shares."""
-    logs = logs * max(1, -(-LEAST_EVENTS // len(logs)))
+    logs = logs * max(1, -(-MIN_EVENTS // len(logs)))
     arrivals = [
         Arrival(queue="1", location=b"/var/log/x", message=log, at=1.7e9 + number / A_SECOND)
         for number, log in enumerate(logs)
@@ -189,7 +189,7 @@ def _shares(program: Program, arrivals: Sequence[Arrival]) -> dict[str, int]:
     decoding = Decoding(program.decoders)
     waiting = [
         [_event_of(each, header) for each, header in zip(arrivals, headers, strict=True)]
-        for _ in range(LEAST_OF)
+        for _ in range(BEST_OF)
     ]
     spent["decode"] = _least(lambda: _decode_all(decoding, waiting.pop(), gates, headers))
     verdicts = [verdict for each in arrivals if (verdict := analyzer.analyze(each)) is not None]
@@ -201,7 +201,7 @@ def _shares(program: Program, arrivals: Sequence[Arrival]) -> dict[str, int]:
 
 def _least(work: Callable[[], object]) -> float:
     """CPU-seconds of the quickest of a few runs."""
-    return min(_timed(work)[1] for _ in range(LEAST_OF))
+    return min(_timed(work)[1] for _ in range(BEST_OF))
 
 
 def _event_of(arrival: Arrival, header: Header) -> Event:

@@ -42,15 +42,15 @@ class Chart:
     series: tuple[Series, ...]
 
 
-def ticks(most: float, count: int = 5) -> list[float]:
-    """Round values from 0 to at least `most`, some `count` of them."""
-    if most <= 0:
+def ticks(maximum: float, count: int = 5) -> list[float]:
+    """Round values from 0 to at least `maximum`, some `count` of them."""
+    if maximum <= 0:
         return [0.0, 1.0]
-    rough = most / count
+    rough = maximum / count
     power = 10.0 ** (len(f"{int(rough)}") - 1) if rough >= 1 else _power_below(rough)
     step = next(power * factor for factor in (1, 2, 2.5, 5, 10) if power * factor >= rough)
     values = [0.0]
-    while values[-1] < most:
+    while values[-1] < maximum:
         values.append(round(values[-1] + step, 12))
     return values
 
@@ -82,32 +82,32 @@ def svg(chart: Chart) -> str:
     return "\n".join([*parts, "</svg>"]) + "\n"
 
 
-def _at_x(value: float, most: float) -> float:
-    return round(LEFT + value / most * (WIDTH - LEFT - RIGHT), 1)
+def _at_x(value: float, maximum: float) -> float:
+    return round(LEFT + value / maximum * (WIDTH - LEFT - RIGHT), 1)
 
 
-def _at_y(value: float, most: float) -> float:
-    return round(HEIGHT - BOTTOM - value / most * (HEIGHT - TOP - BOTTOM), 1)
+def _at_y(value: float, maximum: float) -> float:
+    return round(HEIGHT - BOTTOM - value / maximum * (HEIGHT - TOP - BOTTOM), 1)
 
 
-def _x_tick(value: float, most: float) -> str:
-    x, bottom = _at_x(value, most), HEIGHT - BOTTOM
+def _x_tick(value: float, maximum: float) -> str:
+    x, bottom = _at_x(value, maximum), HEIGHT - BOTTOM
     return (
         f'<line x1="{x}" y1="{bottom}" x2="{x}" y2="{bottom + 5}" stroke="black"/>'
         f'<text x="{x}" y="{bottom + 18}" text-anchor="middle">{number(value)}</text>'
     )
 
 
-def _y_tick(value: float, most: float) -> str:
-    y = _at_y(value, most)
+def _y_tick(value: float, maximum: float) -> str:
+    y = _at_y(value, maximum)
     return (
         f'<line x1="{LEFT}" y1="{y}" x2="{WIDTH - RIGHT}" y2="{y}" stroke="#dddddd"/>'
         f'<text x="{LEFT - 6}" y="{y + 4}" text-anchor="end">{number(value)}</text>'
     )
 
 
-def _line(series: Series, color: str, place: int, most_x: float, most_y: float) -> list[str]:
-    spots = [(_at_x(x, most_x), _at_y(y, most_y)) for x, y in series.points]
+def _line(series: Series, color: str, place: int, max_x: float, max_y: float) -> list[str]:
+    spots = [(_at_x(x, max_x), _at_y(y, max_y)) for x, y in series.points]
     path = " ".join(f"{x},{y}" for x, y in spots)
     return [
         f'<polyline points="{path}" fill="none" stroke="{color}" stroke-width="2"/>',

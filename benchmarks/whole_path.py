@@ -123,9 +123,9 @@ async def measure(program: Program, logs: list[bytes], agents: int, rounds: int,
             before = time.process_time()
             await whole()
             seconds.append(time.process_time() - before)
-        us, least = (1e6 * each / len(reads) for each in (statistics.median(seconds), min(seconds)))
+        us, minimum = (1e6 * each / len(reads) for each in (statistics.median(seconds), min(seconds)))
         print(
-            f"whole path: {us:.1f} us an event, {1e6 / us:,.0f} events a CPU-second; at least {least:.1f} us"
+            f"whole path: {us:.1f} us an event, {1e6 / us:,.0f} events a CPU-second; at least {minimum:.1f} us"
         )
         _alone(analyzer, outputs, logs, rounds)
         if profiles:

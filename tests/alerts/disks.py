@@ -10,11 +10,11 @@ from garrison.alerts.store import SystemDisk
 
 
 class FragileDisk(SystemDisk):
-    """Writes at most `most_bytes` per call, and nothing after `free_bytes` are used."""
+    """Writes at most `max_bytes` per call, and nothing after `free_bytes` are used."""
 
-    def __init__(self, *, free_bytes: int = 1 << 40, most_bytes: int = 1 << 30) -> None:
+    def __init__(self, *, free_bytes: int = 1 << 40, max_bytes: int = 1 << 30) -> None:
         self.free_bytes = free_bytes
-        self.most_bytes = most_bytes
+        self.max_bytes = max_bytes
         self.can_open = True
         self.stale: set[int] = set()
         """Descriptors of a disk that was removed."""
@@ -34,7 +34,7 @@ class FragileDisk(SystemDisk):
         if self.free_bytes <= 0:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         self.writes += 1
-        done = super().write(descriptor, data[: min(self.free_bytes, self.most_bytes)])
+        done = super().write(descriptor, data[: min(self.free_bytes, self.max_bytes)])
         self.free_bytes -= done
         return done
 

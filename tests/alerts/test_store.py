@@ -227,13 +227,13 @@ def test_writes_are_batched(tmp_path: Path) -> None:
         st.tuples(st.sampled_from(["accept", "flush", "fill", "free", "day"]), st.integers(0, 40)),
         max_size=40,
     ),
-    most_bytes=st.integers(1, 30),
+    max_bytes=st.integers(1, 30),
 )
 def test_any_sequence_of_failures_keeps_every_record_once_and_in_order(
-    tmp_path_factory: pytest.TempPathFactory, steps: list[tuple[str, int]], most_bytes: int
+    tmp_path_factory: pytest.TempPathFactory, steps: list[tuple[str, int]], max_bytes: int
 ) -> None:
     logs = tmp_path_factory.mktemp("logs")
-    disk = FragileDisk(most_bytes=most_bytes)
+    disk = FragileDisk(max_bytes=max_bytes)
     subject = store(logs, disk)
     expected = b""
     day = 25

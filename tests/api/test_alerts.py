@@ -136,7 +136,7 @@ def test_parameters_become_the_filter(tmp_path: Path) -> None:
             query = {"since": "15m", "level": 7, "rule": "5710", "rule_group": "sshd", "agent": "web-1"}
             await node.call("GET", ALERTS, {**query, "text": "a'b", "q": "data.srcip=1;rule.level>6"})
             asked = node.alerts.asked[-1][1].filter
-            assert (asked.since, asked.until, asked.least_level) == (now - 900, now, 7)
+            assert (asked.since, asked.until, asked.min_level) == (now - 900, now, 7)
             assert (asked.rule, asked.rule_group, asked.agent, asked.text) == ("5710", "sshd", "web-1", "a'b")
             assert asked.readable is None
             assert asked.where == AndCondition(

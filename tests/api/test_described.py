@@ -33,17 +33,17 @@ def values_of(schema: dict[str, Any]) -> st.SearchStrategy[Any]:
         case "integer":
             return st.integers(schema["minimum"], schema["maximum"])
         case "array":
-            least, most = schema.get("minItems", 0), min(schema.get("maxItems", 3), 3)
-            return st.lists(values_of(schema["items"]), min_size=least, max_size=most)
+            minimum, maximum = schema.get("minItems", 0), min(schema.get("maxItems", 3), 3)
+            return st.lists(values_of(schema["items"]), min_size=minimum, max_size=maximum)
         case "object":
             parts = {name: values_of(each) for name, each in schema.get("properties", {}).items()}
             needed = {name: parts.pop(name) for name in schema.get("required", ())}
             return st.fixed_dictionaries(needed, optional=parts)
-    most = schema["maxLength"]
+    maximum = schema["maxLength"]
     if "pattern" not in schema:
-        return st.text(max_size=min(most, 50))
+        return st.text(max_size=min(maximum, 50))
     spoken = schema["pattern"].replace(r"\p{L}\p{N}_", r"\w")
-    return st.from_regex(re.compile(spoken), fullmatch=True).filter(lambda text: len(text) <= most)
+    return st.from_regex(re.compile(spoken), fullmatch=True).filter(lambda text: len(text) <= maximum)
 
 
 def told(schema: dict[str, Any], value: Any) -> str:

@@ -21,7 +21,7 @@ def test_a_percentile_is_right_within_two_per_cent(values: list[float], share: f
     exact = sorted(values)[max(0, -(-int(share * 1e9) * len(values) // 10**9) - 1)]
     near = [value for value in values if abs(value - exact) <= 0.02 * exact + 1e-9]
     assert any(abs(times.percentile(share) - value) <= 0.02 * value for value in near)
-    assert times.most == max(values)
+    assert times.maximum == max(values)
     assert len(times) == len(values)
 
 
@@ -36,7 +36,7 @@ def test_merged_histograms_equal_a_common_one(one: list[float], other: list[floa
     together = merged(Histogram.from_json(json.loads(json.dumps(part.to_json()))) for part in parts)
     assert together.percentile(0.5) == whole.percentile(0.5)
     assert together.mean == pytest.approx(whole.mean)
-    assert together.most == whole.most
+    assert together.maximum == whole.maximum
 
 
 def test_an_empty_histogram() -> None:

@@ -30,9 +30,9 @@ def throughput() -> Result:
 
 
 @given(st.floats(min_value=1e-4, max_value=1e7))
-def test_ticks_are_few_and_reach_the_most(most: float) -> None:
-    values = ticks(most)
-    assert values[0] == 0 and values[-1] >= most
+def test_ticks_are_few_and_reach_the_most(maximum: float) -> None:
+    values = ticks(maximum)
+    assert values[0] == 0 and values[-1] >= maximum
     assert 2 <= len(values) <= 12
 
 

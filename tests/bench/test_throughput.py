@@ -14,7 +14,7 @@ def step(wished: float, **changes: object) -> RateStep:
     usual: dict[str, object] = {
         "wished": wished, "sent": wished, "alerts": wished / 2, "marks_sent": 100, "marks_found": 100,
         "received": int(wished * 10), "events": int(wished * 10), "drained_s": 0.1, "median_s": 0.02, "p99_s": 0.05,
-        "most_s": 0.06, "cpu_s": wished / 1000, "slowed": 0, "wall_s": 10.0,
+        "max_s": 0.06, "cpu_s": wished / 1000, "slowed": 0, "wall_s": 10.0,
     }  # fmt: skip
     return RateStep(**(usual | changes))  # type: ignore[arg-type]
 

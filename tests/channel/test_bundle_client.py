@@ -118,13 +118,13 @@ def test_many_transfers_share_the_loop() -> None:
         pushes = Pushes(InternalOptions(), FakeClock())
         peers = [Peer(10_000) for _ in range(3 * bundle_client.MAX_AT_ONCE)]
         tasks = [start(pushes.push(peer, "001", BUNDLE), name="push") for peer in peers]  # type: ignore[arg-type]
-        turns, most_in_a_turn, before = 0, 0, 0
+        turns, max_in_a_turn, before = 0, 0, 0
         while not all(task.done() for task in tasks):
             await asyncio.sleep(0)
             now = sum(len(peer.sent) for peer in peers)
-            most_in_a_turn, before, turns = max(most_in_a_turn, now - before), now, turns + 1
+            max_in_a_turn, before, turns = max(max_in_a_turn, now - before), now, turns + 1
         assert all(pushed(peer) == DATA for peer in peers)
         chunks = bundle_client.BURST * bundle_client.MAX_AT_ONCE
-        assert most_in_a_turn <= chunks + 2 * len(peers) and turns > 10
+        assert max_in_a_turn <= chunks + 2 * len(peers) and turns > 10
 
     asyncio.run(play())

@@ -59,7 +59,7 @@ def test_who_is_turned_away_is_so_until_the_time_and_not_after(calls: list[tuple
 
 
 def test_the_memory_of_the_turned_away_is_bounded() -> None:
-    turned = RedirectedAgents(most=2)
+    turned = RedirectedAgents(maximum=2)
     for identity in ("1", "2", "3"):
         turned.turn_away(identity, 10)
     assert [turned.holds(identity, 0) for identity in ("1", "2", "3")] == [False, True, True]

@@ -25,16 +25,16 @@ LOOP: dict[str, Callable[[], asyncio.AbstractEventLoop]] = {}
 
 
 class Sink:
-    """Records lines, and is full from `most` lines on."""
+    """Records lines, and is full from `maximum` lines on."""
 
-    def __init__(self, most: int = 1_000_000) -> None:
+    def __init__(self, maximum: int = 1_000_000) -> None:
         self.lines: list[tuple[str, bytes]] = []
-        self.most = most
+        self.maximum = maximum
         self.has_room = asyncio.Event()
 
     def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
         self.lines += [(sender, line) for line in lines]
-        return len(self.lines) < self.most
+        return len(self.lines) < self.maximum
 
     async def room(self) -> None:
         await self.has_room.wait()
@@ -178,7 +178,7 @@ def test_strangers_are_refused_and_told_within_limits(caplog: pytest.LogCaptureF
 
 
 def test_senders_wait_when_there_is_no_room() -> None:
-    sink, settings = Sink(most=10), config()
+    sink, settings = Sink(maximum=10), config()
 
     async def script(server: SyslogServer) -> None:
         writer = await sender("127.0.0.2", settings.port)
@@ -191,7 +191,7 @@ def test_senders_wait_when_there_is_no_room() -> None:
         late.write(b"<1>late\n")
         await late.drain()
         assert len(sink.lines) == 10
-        sink.most = 1_000
+        sink.maximum = 1_000
         sink.has_room.set()
         await until(lambda: len(sink.lines) == 13)
         assert {line for _, line in sink.lines[10:]} == {b"later", b"waits in the kernel", b"late"}
@@ -216,7 +216,7 @@ def test_a_crowd_from_one_source_is_bounded() -> None:
 
 
 def test_the_kernel_s_count_of_lost_datagrams_is_told(caplog: pytest.LogCaptureFixture) -> None:
-    sink, settings = Sink(most=1), config(protocols=frozenset({"udp"}))
+    sink, settings = Sink(maximum=1), config(protocols=frozenset({"udp"}))
 
     async def script(server: SyslogServer) -> None:
         datagram("127.0.0.2", settings.port, b"<1>fills the sink")
@@ -225,7 +225,7 @@ def test_the_kernel_s_count_of_lost_datagrams_is_told(caplog: pytest.LogCaptureF
             sock.bind(("127.0.0.2", 0))
             for _ in range(3_000):
                 sock.sendto(b"<1>" + b"x" * 9_000, (NODE, settings.port))
-        sink.most = 1_000_000
+        sink.maximum = 1_000_000
         sink.has_room.set()
 
         def all_are_known() -> bool:

@@ -107,7 +107,7 @@ def test_wazuh_api_client(lab: Lab) -> None:
 
 
 def test_wazuh_api_kit(lab: Lab) -> None:
-    python = client_python("wazuh-api-kit==1.1.0", least=(3, 12))
+    python = client_python("wazuh-api-kit==1.1.0", minimum=(3, 12))
     found = lab.run(python, "sync_client.py")
     assert found["version"] == "4.14.7" and {found["added"], lab.agent, "000"} <= set(found["listed"])
     assert found["response"] == [lab.agent] and "as_list" in found

@@ -35,8 +35,8 @@ CONFIG = """hooks = "{hooks}"
 [checks.not_a_server_error]
 expected-statuses = ["2xx", "3xx", "4xx", "501", "503"]
 """
-QUESTIONS, AT_MOST_S = 4, 30
-LEAST_TESTED = 10
+QUESTIONS, MAX_TIME_S = 4, 30
+MIN_TESTED = 10
 """Operations that even a busy machine gets to within that time."""
 
 
@@ -55,7 +55,7 @@ def test_the_api_is_as_described(tmp_path: Path) -> None:
                 program, "--config-file", config, "run", f"{url}/x/v1/openapi.json",
                 "--header", f"Authorization: Bearer {node.token}", "--checks", ",".join(CHECKS),
                 "--exclude-path-regex", LEFT_OUT, "--phases", "coverage,fuzzing", "--max-examples", str(QUESTIONS),
-                "--max-time", str(AT_MOST_S), "--seed", "1", "--no-shrink", "--continue-on-failure",
+                "--max-time", str(MAX_TIME_S), "--seed", "1", "--no-shrink", "--continue-on-failure",
                 "--generation-database", "none", "--no-color", "--warnings", "off",
                 "--report", "json", "--report-json-path", report,
             ]  # fmt: skip
@@ -72,4 +72,4 @@ def test_the_api_is_as_described(tmp_path: Path) -> None:
     assert report.is_file(), told
     found = json.loads(report.read_text())
     assert not found["failures"] and not found["errors"], told[-8000:]
-    assert found["operations"]["tested"] > LEAST_TESTED, told
+    assert found["operations"]["tested"] > MIN_TESTED, told

@@ -14,26 +14,26 @@ DEFAULTS = InternalOptions()
 
 @pytest.mark.parametrize("name", TABLE)
 def test_an_option_at_its_bounds(name: str) -> None:
-    field, least, most = TABLE[name]
+    field, minimum, maximum = TABLE[name]
     stock = getattr(DEFAULTS, field)
-    assert stock is None or least <= stock <= most, "None: the node decides"
+    assert stock is None or minimum <= stock <= maximum, "None: the node decides"
     apart = "agent.normal_level=0\n" if name == "agent.warn_level" else "agent.warn_level=100\n"
-    for value in (least, most):
+    for value in (minimum, maximum):
         faults = Faults("f")
         changed = override(DEFAULTS, f"{apart}{name} = {value}\r\n", faults)
         assert getattr(changed, field) == value and faults.all == []
-    for bad in (str(most + 1), "-1", "x", "", "9" * 5000, "²", "1 2"):
+    for bad in (str(maximum + 1), "-1", "x", "", "9" * 5000, "²", "1 2"):
         faults = Faults("f")
         assert getattr(override(DEFAULTS, f"\n{name}={bad}", faults), field) == getattr(DEFAULTS, field)
         (fault,) = faults.errors
-        assert fault.line == 2 and fault.expected == f"expected a whole number from {least} to {most}"
+        assert fault.line == 2 and fault.expected == f"expected a whole number from {minimum} to {maximum}"
 
 
 @pytest.mark.parametrize("name", UNUSED)
 def test_an_option_without_use_is_still_checked(name: str) -> None:
-    least, most = UNUSED[name]
+    minimum, maximum = UNUSED[name]
     faults = Faults("f")
-    assert override(DEFAULTS, f"{name}={least}\n{name}={most}\n{name}={most + 1}", faults) == DEFAULTS
+    assert override(DEFAULTS, f"{name}={minimum}\n{name}={maximum}\n{name}={maximum + 1}", faults) == DEFAULTS
     assert [(fault.line, fault.is_warning) for fault in faults.all] == [(3, False)]
 
 

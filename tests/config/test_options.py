@@ -22,17 +22,17 @@ def flag(element: str) -> tuple[str, str]:
     )
 
 
-def number(element: str, least: int, most: int) -> tuple[str, str]:
-    bad = most + 1
+def number(element: str, minimum: int, maximum: int) -> tuple[str, str]:
+    bad = maximum + 1
     return f"<{element}>{bad}</{element}>", (
-        f"invalid value for element '{element}': '{bad}'; expected a whole number from {least} to {most}"
+        f"invalid value for element '{element}': '{bad}'; expected a whole number from {minimum} to {maximum}"
     )
 
 
-def interval(element: str, least: int = 0) -> tuple[str, str]:
-    minimum = f", at least {least} s" if least else ""
+def interval(element: str, minimum: int = 0) -> tuple[str, str]:
+    suffix = f", at least {minimum} s" if minimum else ""
     return f"<{element}>1y</{element}>", (
-        f"invalid value for element '{element}': '1y'; expected a time such as 30, 30s, 10m, 1h, 2d or 1w{minimum}"
+        f"invalid value for element '{element}': '1y'; expected a time such as 30, 30s, 10m, 1h, 2d or 1w{suffix}"
     )
 
 

@@ -302,7 +302,7 @@ async def drained(reader: asyncio.StreamReader) -> bytes:
 def test_a_crowd_of_silent_peers_keeps_nobody_out(tmp_path: Path) -> None:
     async def scene() -> None:
         config = auth()
-        async with running(Manager(tmp_path, config, most_silent=100, within_s=60.0)) as manager:
+        async with running(Manager(tmp_path, config, max_silent=100, within_s=60.0)) as manager:
             silent = []
             for _ in range(400):
                 connection = socket.socket()
@@ -387,7 +387,7 @@ async def connected(port: int, source: str) -> socket.socket:
     return connection
 
 
-@pytest.mark.parametrize("bound", [{"most_clients": 30}, {"most_silent": 150}])
+@pytest.mark.parametrize("bound", [{"max_clients": 30}, {"max_silent": 150}])
 def test_a_fleet_that_enrolls_at_once_is_served_one_after_the_other(
     tmp_path: Path, bound: dict[str, int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -413,7 +413,7 @@ def test_a_crowd_that_begins_and_says_no_more_keeps_nobody_out(
 
     async def scene() -> None:
         config = auth()
-        async with running(Manager(tmp_path, config, most_silent=200, within_s=600.0)) as manager:
+        async with running(Manager(tmp_path, config, max_silent=200, within_s=600.0)) as manager:
             crowd = [await connected(config.port, "127.0.0.2") for _ in range(3 * MAX_SERVED)]
             for connection in crowd:
                 await asyncio.get_running_loop().sock_sendall(connection, b"\x16")

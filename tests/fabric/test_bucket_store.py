@@ -99,7 +99,7 @@ async def test_who_lists_a_table_sees_what_was_written_before() -> None:
         entry("3", 4),
         entry("4", 5),
     )
-    for least, keys in ((0, "12"), (2, "12"), (3, "2"), (4, "23")):
-        assert "".join(each.key for each in await present_entries(told(*behind), "pushed", least)) == keys
+    for minimum, keys in ((0, "12"), (2, "12"), (3, "2"), (4, "23")):
+        assert "".join(each.key for each in await present_entries(told(*behind), "pushed", minimum)) == keys
     with pytest.raises(EngineAway):
         await present_entries(told(*behind), "pushed", 6)

@@ -29,13 +29,13 @@ def test_a_line_is_there_when_the_call_returns(tmp_path: Path, monkeypatch: pyte
     assert path.read_text().startswith("before\nline 0 ")
 
 
-@pytest.mark.parametrize("most_waiting", [1000, 10])
+@pytest.mark.parametrize("max_waiting", [1000, 10])
 def test_nobody_waits_for_a_disk_that_hangs(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, most_waiting: int
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, max_waiting: int
 ) -> None:
     """A full pipe without a reader stands for the disk, because every write to it waits."""
     monkeypatch.setattr(log_file, "MAX_WAIT_S", 0.01)
-    monkeypatch.setattr(log_file, "MAX_WAITING_LINES", most_waiting)
+    monkeypatch.setattr(log_file, "MAX_WAITING_LINES", max_waiting)
     path = tmp_path / "pipe"
     os.mkfifo(path)
     reader = os.open(path, os.O_RDONLY | os.O_NONBLOCK)
@@ -44,7 +44,7 @@ def test_nobody_waits_for_a_disk_that_hangs(
         handler.emit(record(f"{number:01000}"))
     os.set_blocking(reader, True)
     with os.fdopen(reader, "rb") as file:
-        if most_waiting > 300:
+        if max_waiting > 300:
             assert [int(file.readline()) for _ in range(300)] == list(range(300))
         else:
             while b"lines are missing here" not in (line := file.readline()):

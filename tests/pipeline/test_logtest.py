@@ -91,8 +91,8 @@ def test_any_bytes_are_a_request_or_a_refusal(text: bytes) -> None:
         assert error.code in range(1, 5)
 
 
-def sessions(most: int = 64) -> LogTestSessions:
-    return LogTestSessions(RuleTestConfig(max_sessions=most, session_timeout_s=60), b"gate", CONTEXT)
+def sessions(maximum: int = 64) -> LogTestSessions:
+    return LogTestSessions(RuleTestConfig(max_sessions=maximum, session_timeout_s=60), b"gate", CONTEXT)
 
 
 def process(book: LogTestSessions, token: str, now: float = 0.0, **parameters: Any) -> dict[str, Any]:
@@ -129,7 +129,7 @@ def test_sessions_remember_apart() -> None:
 
 
 def test_of_too_many_the_one_that_was_idle_longest_goes() -> None:
-    book = sessions(most=2)
+    book = sessions(maximum=2)
     for now, token in enumerate(["0000000a", "0000000b", "0000000a", "0000000c"]):
         process(book, token, now)
     assert [book.find(token) is not None for token in ("0000000a", "0000000b", "0000000c")] == [

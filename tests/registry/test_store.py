@@ -419,9 +419,9 @@ def test_after_a_lost_answer_the_agent_is_there_for_who_asked_and_for_nobody_els
     asyncio.run(scene())
 
 
-@pytest.mark.parametrize(("nodes", "most_refused", "most_gaps"), [(1, 0, 0), (3, 120, 40)])
+@pytest.mark.parametrize(("nodes", "max_refused", "max_gaps"), [(1, 0, 0), (3, 120, 40)])
 def test_a_crowd_does_not_fight_over_the_next_id(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, nodes: int, most_refused: int, most_gaps: int
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, nodes: int, max_refused: int, max_gaps: int
 ) -> None:
     """Few records are refused because their id is taken. Without order it would be half the crowd for each agent;
     three nodes that do not take turns have 240. All come at once here: the first third of them cannot know better."""
@@ -447,10 +447,10 @@ def test_a_crowd_does_not_fight_over_the_next_id(
             )
             await until(lambda: all(len(node.registry.agents()) == 120 for node in members))
             ids = [int(agent.id) for agent in members[0].registry.agents()]
-            assert len(set(ids)) == 120 and max(ids) <= 120 + most_gaps
+            assert len(set(ids)) == 120 and max(ids) <= 120 + max_gaps
 
     asyncio.run(scene())
-    assert refused <= most_refused
+    assert refused <= max_refused
 
 
 def test_a_view_that_takes_long_to_write_is_written_less_often(

@@ -23,7 +23,7 @@ from tests.search.written import FOUR, lines_of, wanted
 
 WISHES: list[tuple[dict[str, Any], list[int]]] = [
     ({}, [0, 1, 2, 3]),
-    ({"least_level": 7}, [2, 3]),
+    ({"min_level": 7}, [2, 3]),
     ({"rule": "5712"}, [2]),
     ({"rule_group": "sshd"}, [0, 1, 2]),
     ({"rule_group": "ssh"}, []),
@@ -119,7 +119,7 @@ CONDITIONS: st.SearchStrategy[Condition] = st.recursive(CLAUSES, nested, max_lea
 FILTERS = st.fixed_dictionaries(
     {},
     optional={
-        "least_level": st.integers(0, 16),
+        "min_level": st.integers(0, 16),
         "rule": TEXTS,
         "rule_group": TEXTS,
         "agent": st.sampled_from(["1", "001", "a", "AB", "10"]),
@@ -196,7 +196,7 @@ def test_the_statement_contains_no_user_input(filter: AlertFilter) -> None:
     other = AlertFilter(
         since=1.0,
         until=2.0,
-        least_level=filter.least_level and 1,
+        min_level=filter.min_level and 1,
         rule=filter.rule and "'; --",
         rule_group=filter.rule_group and "'; --",
         agent=filter.agent and "'; --",

@@ -28,8 +28,8 @@ class Lab:
     def add(self, name: str) -> AlertStream:
         self.taps[name] = None
 
-        def turn(least_level: int | None) -> None:
-            self.taps[name] = least_level
+        def turn(min_level: int | None) -> None:
+            self.taps[name] = min_level
 
         stream = self.streams[name] = AlertStream(self.hub.link(name), self.clock, turn)
         return stream

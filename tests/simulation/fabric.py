@@ -6,7 +6,7 @@ may be carried out long after its writer gave up. Requests of one node arrive in
 
     network.split({"m1"}, {"m2", "m3"})    m1 has no majority: its operations fail, its reads may be stale
     network.loss = 0.2                     the share of lost requests and of lost answers
-    network.most_delay_s = 1.5             the longest delay in each direction
+    network.max_delay_s = 1.5             the longest delay in each direction
 
 Watches deliver late and in order. After a split they deliver all entries again, as the real link does.
 """
@@ -54,7 +54,7 @@ class Network:
         self._side: dict[str, int] = {}
         self.loss = 0.0
         self.loses_next = False
-        self.most_delay_s = 0.004
+        self.max_delay_s = 0.004
 
     def split(self, *sides: Iterable[str]) -> None:
         """Hosts of one side reach each other only; those that are not named stay on the first side."""
@@ -74,7 +74,7 @@ class Network:
         return bool(self.loss) and self._random.random() < self.loss
 
     def delay_s(self) -> float:
-        return self._random.random() * self.most_delay_s
+        return self._random.random() * self.max_delay_s
 
 
 class SimHub:

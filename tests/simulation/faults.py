@@ -156,12 +156,12 @@ def lossy(world: World) -> Fault:
 
 
 def slow(world: World) -> Fault:
-    most_s = world.random.choice((0.2, 1.0, 3.0))
+    max_s = world.random.choice((0.2, 1.0, 3.0))
 
     def set_(value: float) -> None:
-        world.network.most_delay_s = value
+        world.network.max_delay_s = value
 
-    return Fault(f"messages take up to {most_s} s", lambda: set_(most_s), lambda: set_(0.004))
+    return Fault(f"messages take up to {max_s} s", lambda: set_(max_s), lambda: set_(0.004))
 
 
 def clock_jump(world: World) -> Fault:

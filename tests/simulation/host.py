@@ -139,7 +139,7 @@ class SimNode:
         )  # type: ignore[arg-type]  # fmt: skip
         self.balancer = Balancer(config.cluster.balance, balancer_deps, clock)
         self.load = LoadReport(
-            self.presence, clock, agents=self.agents.connected, most_agents=self.agents.most_agents,
+            self.presence, clock, agents=self.agents.connected, max_agents=self.agents.max_agents,
             events=lambda: self.events.received,
         )  # fmt: skip
         self.watch = AgentWatch(

@@ -49,13 +49,13 @@ class Stuck(AssertionError):
 class SimLoop(asyncio.AbstractEventLoop):
     """See the module. `after_step` is called with the owner of each step that was taken."""
 
-    def __init__(self, seed: int, most_steps: int = 3_000_000) -> None:
+    def __init__(self, seed: int, max_steps: int = 3_000_000) -> None:
         self._random = random.Random(seed)
         self._now = 0.0
         self._serial = 0
         self._timers: list[tuple[float, int, asyncio.TimerHandle]] = []
         self._ready: list[Owner] = []
-        self._most_steps = most_steps
+        self._max_steps = max_steps
         self._is_running = False
         self.steps = 0
         self.failures: list[dict[str, Any]] = []
@@ -213,8 +213,8 @@ class SimLoop(asyncio.AbstractEventLoop):
         if handle._cancelled:  # type: ignore[attr-defined]
             return
         self.steps += 1
-        if self.steps > self._most_steps:
-            raise Stuck(f"more than {self._most_steps} steps")
+        if self.steps > self._max_steps:
+            raise Stuck(f"more than {self._max_steps} steps")
         if owner.steps_left is not None:
             owner.steps_left -= 1
             if owner.steps_left < 0:

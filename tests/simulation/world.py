@@ -371,7 +371,7 @@ class World:
     def _heal(self) -> None:
         self.say("all heals")
         self.network.heal()
-        self.network.loss, self.network.most_delay_s = 0.0, 0.004
+        self.network.loss, self.network.max_delay_s = 0.0, 0.004
         for host in self.hosts.values():
             if host.node is not None:
                 host.node.owner.steps_left = None

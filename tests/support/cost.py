@@ -13,11 +13,11 @@ def cost_s(work: Callable[[], object], below_s: float) -> float:
 
     One run is enough when it stays below `below_s`.
     """
-    least = float("inf")
+    minimum = float("inf")
     for _ in range(TRIES):
         before = time.thread_time()
         work()
-        least = min(least, time.thread_time() - before)
-        if least < below_s:
+        minimum = min(minimum, time.thread_time() - before)
+        if minimum < below_s:
             break
-    return least
+    return minimum

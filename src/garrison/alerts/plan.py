@@ -17,7 +17,7 @@ from garrison.config.model import ManagerConfig
 
 MiB = 1 << 20
 NO_ROTATION = Rotation()
-SPOOL_ROTATION = Rotation(max_bytes=96 * MiB, least_interval_s=0)
+SPOOL_ROTATION = Rotation(max_bytes=96 * MiB, min_interval_s=0)
 """Half makes the segments of events smaller; twice keeps more sealed events as JSON."""
 
 

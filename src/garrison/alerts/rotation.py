@@ -18,7 +18,7 @@ from datetime import date, timedelta
 
 MINUTE_S = 60
 MIN_INTERVAL_S = 10 * MINUTE_S
-"""Default of `Rotation.least_interval_s`, which explains it."""
+"""Default of `Rotation.min_interval_s`, which explains it."""
 COMPRESSED = ".gz"
 SIGNED = ".sum"
 
@@ -78,13 +78,13 @@ class DayFile:
 class Rotation:
     """The conditions for a new file before midnight; 0 disables one.
 
-    A file larger than `max_bytes` is still used for `least_interval_s`, so that many alerts do not create many files.
+    A file larger than `max_bytes` is still used for `min_interval_s`, so that many alerts do not create many files.
     Half of it allows twice as many files; twice lets each file grow larger.
     """
 
     interval_s: float = 0
     max_bytes: int = 0
-    least_interval_s: float = MIN_INTERVAL_S
+    min_interval_s: float = MIN_INTERVAL_S
 
 
 def successor(
@@ -95,7 +95,7 @@ def successor(
         return DayFile(stream=current.stream, day=today)
     if size_bytes == 0:
         return None
-    is_full = 0 < rotation.max_bytes <= size_bytes and open_for_s >= rotation.least_interval_s
+    is_full = 0 < rotation.max_bytes <= size_bytes and open_for_s >= rotation.min_interval_s
     is_old = 0 < rotation.interval_s <= open_for_s
     return current.next_part() if is_full or is_old else None
 

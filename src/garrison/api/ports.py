@@ -170,7 +170,7 @@ class AlertListener(Protocol):
 class AlertStreamPort(Protocol):
     """The live stream of alerts from all nodes."""
 
-    def listen(self, least_level: int) -> AlertListener:
+    def listen(self, min_level: int) -> AlertListener:
         """Receive alerts of at least that level from now on. `Refused` when there are too many listeners."""
         ...
 

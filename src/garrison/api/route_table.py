@@ -95,8 +95,8 @@ def _monitoring_routes() -> list[Route]:
 def _account_routes() -> list[Route]:
     password = Body(
         members=(
-            BodyMember(name="current", most=256, required=True),
-            BodyMember(name="password", most=256, required=True),
+            BodyMember(name="current", maximum=256, required=True),
+            BodyMember(name="password", maximum=256, required=True),
         )
     )
     return [

@@ -16,27 +16,27 @@ MIN_S = 1e-6
 class Histogram:
     """Durations in seconds."""
 
-    __slots__ = ("_counts", "_most", "_sum")
+    __slots__ = ("_counts", "_maximum", "_sum")
 
     def __init__(self) -> None:
         self._counts: dict[int, int] = {}
-        self._most = 0.0
+        self._maximum = 0.0
         self._sum = 0.0
 
     def add(self, seconds: float) -> None:
         """Count one duration; a negative one (from clocks of two processes) counts as 0."""
         bucket = math.floor(math.log(max(seconds, MIN_S) / MIN_S) / STEP)
         self._counts[bucket] = self._counts.get(bucket, 0) + 1
-        self._most = max(self._most, seconds)
+        self._maximum = max(self._maximum, seconds)
         self._sum += max(seconds, 0.0)
 
     def __len__(self) -> int:
         return sum(self._counts.values())
 
     @property
-    def most(self) -> float:
+    def maximum(self) -> float:
         """The exact longest duration; 0 without any."""
-        return self._most
+        return self._maximum
 
     @property
     def mean(self) -> float:
@@ -49,28 +49,30 @@ class Histogram:
         for bucket in sorted(self._counts):
             seen += self._counts[bucket]
             if seen >= wanted:
-                return min(self._most, MIN_S * math.exp((bucket + 0.5) * STEP))
+                return min(self._maximum, MIN_S * math.exp((bucket + 0.5) * STEP))
         return 0.0
 
     def merge(self, other: Histogram) -> None:
         """Add the counts of `other`."""
         for bucket, count in other._counts.items():
             self._counts[bucket] = self._counts.get(bucket, 0) + count
-        self._most = max(self._most, other._most)
+        self._maximum = max(self._maximum, other._maximum)
         self._sum += other._sum
 
     def to_json(self) -> dict[str, object]:
         """Return the histogram for another process."""
-        return {"most": self._most, "sum": self._sum, "counts": sorted(self._counts.items())}
+        return {"most": self._maximum, "sum": self._sum, "counts": sorted(self._counts.items())}
 
     @classmethod
     def from_json(cls, fields: Mapping[str, object]) -> Histogram:
         """Return the histogram of `to_json`. Only for data of our own processes."""
         found = cls()
-        counts, most, total = fields["counts"], fields["most"], fields["sum"]
-        assert isinstance(counts, list) and isinstance(most, int | float) and isinstance(total, int | float)
+        counts, maximum, total = fields["counts"], fields["most"], fields["sum"]
+        assert (
+            isinstance(counts, list) and isinstance(maximum, int | float) and isinstance(total, int | float)
+        )
         found._counts = {int(bucket): int(count) for bucket, count in counts}
-        found._most, found._sum = float(most), float(total)
+        found._maximum, found._sum = float(maximum), float(total)
         return found
 
 

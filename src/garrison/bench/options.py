@@ -77,7 +77,7 @@ class BenchmarkOptions:
 
 def check(options: BenchmarkOptions) -> None:
     """Check the options; raises `Refused` with the name of a wrong one."""
-    for name, value, least, most in (
+    for name, value, minimum, maximum in (
         ("--agents", options.agents, 1, MAX_AGENTS),
         ("--seconds", options.seconds, 0.1, 86_400),
         ("--rate", options.rate, 0, MAX_RATE),
@@ -95,8 +95,8 @@ def check(options: BenchmarkOptions) -> None:
         ("--past-alerts", options.alerts, 0, 10_000_000),
         *(("--rates", rate, 1, MAX_RATE) for rate in options.rates),
     ):
-        if not least <= value <= most:
-            raise Refused(f"{name} {value:g}: give a number from {least:g} to {most:g}")
+        if not minimum <= value <= maximum:
+            raise Refused(f"{name} {value:g}: give a number from {minimum:g} to {maximum:g}")
     if options.login is not None and ":" not in options.login:
         raise Refused("--login: give USER:PASSWORD")
     for name, path in (("--log", options.log), ("--keys", options.keys)):

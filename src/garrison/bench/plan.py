@@ -74,12 +74,12 @@ def spread(
     of_process = limits.files - RESERVED_FILES
     if of_process < 1:
         raise Refused(f"a process may open {limits.files} files, too few for any agent: raise ulimit -n")
-    least = max(1, -(-agents // of_process))
-    wanted = max(least, -(-agents // AGENTS_PER_PROCESS), round(events_per_s / EVENTS_PER_PROCESS + 0.49))
-    if processes and processes < least:
+    minimum = max(1, -(-agents // of_process))
+    wanted = max(minimum, -(-agents // AGENTS_PER_PROCESS), round(events_per_s / EVENTS_PER_PROCESS + 0.49))
+    if processes and processes < minimum:
         raise Refused(
-            f"{agents} agents need {least} processes, as each may open {limits.files} files: "
-            f"give --processes {least} or more, or raise ulimit -n"
+            f"{agents} agents need {minimum} processes, as each may open {limits.files} files: "
+            f"give --processes {minimum} or more, or raise ulimit -n"
         )
     count = processes or wanted
     if count > MAX_PROCESSES:

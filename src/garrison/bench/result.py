@@ -55,7 +55,7 @@ class Result:
         if len(times):
             self.note(f"{name}, median", times.percentile(0.5), "s", "less")
             self.note(f"{name}, 99 %", times.percentile(0.99), "s", "less")
-            self.note(f"{name}, most", times.most, "s", "less")
+            self.note(f"{name}, most", times.maximum, "s", "less")
 
     def to_json(self) -> str:
         """Return the text of a result file."""

@@ -16,7 +16,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from garrison.channel.connection_table import ConnectionTable
 from garrison.channel.counter_store import AgentCounters, CounterStore
 from garrison.channel.handover_server import AgentHandover
-from garrison.channel.listen_server import most_agents, most_connections
+from garrison.channel.listen_server import max_agents, max_connections
 from garrison.channel.peer_server import Peer, PeerHost, TcpPeer
 from garrison.channel.ports import AgentClaims, AgentServerDependencies
 from garrison.channel.protocol.effects import AdmitAgent, Effect, FindAgent
@@ -86,16 +86,16 @@ class AgentAdmission:
         self._reports = reports
         self._handover = handover
         self._task_set = task_set
-        self.max_connections = most_connections()
-        most_unidentified = max(32, self.max_connections // 4)
+        self.max_connections = max_connections()
+        max_unidentified = max(32, self.max_connections // 4)
         self._unidentified: PendingConnections[TcpPeer] = PendingConnections(
-            max_count=min(MAX_UNIDENTIFIED, most_unidentified),
-            max_of_source=min(MAX_UNIDENTIFIED_OF_SOURCE, most_unidentified),
+            max_count=min(MAX_UNIDENTIFIED, max_unidentified),
+            max_of_source=min(MAX_UNIDENTIFIED_OF_SOURCE, max_unidentified),
             max_bytes=MAX_UNIDENTIFIED_BYTES,
             timeout_s=UNIDENTIFIED_FOR_S,
         )
         self.queue: AdmissionQueue[TcpPeer] = AdmissionQueue(
-            options.garrison_admit_per_s, most_in_line=min(MAX_IN_LINE, most_unidentified)
+            options.garrison_admit_per_s, max_in_line=min(MAX_IN_LINE, max_unidentified)
         )
         self._unfinished = 0
         """Handshakes that wait for an answer of this or another node."""
@@ -103,8 +103,8 @@ class AgentAdmission:
 
     def max_agents(self) -> int:
         """Number of agents that may be connected at a time. Some open files are kept for unidentified connections."""
-        by_files = most_agents(self.max_connections)
-        return min(self._options.garrison_most_agents or by_files, by_files)
+        by_files = max_agents(self.max_connections)
+        return min(self._options.garrison_max_agents or by_files, by_files)
 
     # -- connections without an agent ---------------------------------------------------------------------------
 

@@ -134,9 +134,9 @@ class ReceivedStore:
         except OSError as error:  # the caller follows the registry, which must go on
             log.error("%s cannot be deleted: %s", path, error.strerror)
 
-    def flush(self, most: int | None = None) -> None:
-        """Writes at most `most` of the pairs that changed."""
-        written = list(islice(self._unwritten, most))
+    def flush(self, maximum: int | None = None) -> None:
+        """Writes at most `maximum` of the pairs that changed."""
+        written = list(islice(self._unwritten, maximum))
         self._unwritten.difference_update(written)
         for identity in written:
             if (pair := self._pairs.get(identity)) is not None:

@@ -104,8 +104,8 @@ class DrainingConnections(Generic[P]):
 class RedirectedAgents:
     """Agents that this node refuses for some time, so that they connect to another node."""
 
-    def __init__(self, most: int = MAX_TURNED_AWAY) -> None:
-        self._most = most
+    def __init__(self, maximum: int = MAX_TURNED_AWAY) -> None:
+        self._maximum = maximum
         self._until: OrderedDict[str, float] = OrderedDict()
 
     def __len__(self) -> int:
@@ -115,7 +115,7 @@ class RedirectedAgents:
         """Refuses the agent until the monotonic time `until`."""
         self._until[identity] = until
         self._until.move_to_end(identity)
-        if len(self._until) > self._most:
+        if len(self._until) > self._maximum:
             self._until.popitem(last=False)
 
     def holds(self, identity: str, now: float) -> bool:

@@ -26,7 +26,7 @@ UDP_RECEIVE_BYTES = 4 * 1024 * 1024
 """Half of it loses datagrams in shorter peaks; twice needs more kernel memory."""
 
 
-def most_connections() -> int:
+def max_connections() -> int:
     """Number of connections that the limit of open files allows. Raises the soft limit to the hard one first."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft < hard:
@@ -36,7 +36,7 @@ def most_connections() -> int:
     return max(64, soft - RESERVED_FILES)
 
 
-def most_agents(connections: int) -> int:
+def max_agents(connections: int) -> int:
     """Number of the connections that agents may use. The rest is kept for unidentified peers."""
     return max(1, connections - max(16, connections // 20))
 

@@ -69,7 +69,7 @@ class AgentServer:
             "Listening on port %d/%s (secure). Up to %d agents.",
             self._config.port,
             protocols,
-            self.most_agents(),
+            self.max_agents(),
         )
         self.listening.set()
 
@@ -94,7 +94,7 @@ class AgentServer:
 
     # -- figures ------------------------------------------------------------------------------------------------
 
-    def most_agents(self) -> int:
+    def max_agents(self) -> int:
         """Number of agents that may be connected here at a time."""
         return self.driver.admission.max_agents()
 

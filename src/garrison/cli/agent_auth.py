@@ -118,8 +118,8 @@ def parse(arguments: Sequence[str]) -> AuthOptions:
     return options
 
 
-def _number(text: str, least: int, most: int, complaint: str) -> int:
-    if text.isascii() and text.isdigit() and least <= int(text[:12]) <= most:
+def _number(text: str, minimum: int, maximum: int, complaint: str) -> int:
+    if text.isascii() and text.isdigit() and minimum <= int(text[:12]) <= maximum:
         return int(text)
     raise ValueError(complaint.format(text))
 

@@ -49,7 +49,7 @@ TABLE: dict[str, tuple[str, int, int]] = {
     "analysisd.log_fw": ("analysisd_log_fw", 0, 1),
     "garrison.low_disk_mb": ("garrison_low_disk_mb", 0, 1048576),
     "garrison.admit_per_s": ("garrison_admit_per_s", 0, 100000),
-    "garrison.most_agents": ("garrison_most_agents", 0, 1000000),
+    "garrison.most_agents": ("garrison_max_agents", 0, 1000000),
     "garrison.acceptors": ("garrison_acceptors", 0, 64),
     "garrison.analyzers": ("garrison_analyzers", 0, 1),
     "garrison.engine_away_close": ("garrison_engine_away_close_s", 0, 86400),
@@ -92,8 +92,8 @@ def override(
         if not equals or not _NAME.fullmatch(name):
             faults.add(number, "the line is not an option", "write component.option=number")
         elif name in TABLE:
-            field, least, most = TABLE[name]
-            changes[field] = _number(name, value, (least, most), number, faults)
+            field, minimum, maximum = TABLE[name]
+            changes[field] = _number(name, value, (minimum, maximum), number, faults)
         else:
             if name in UNUSED:
                 _number(name, value, UNUSED[name], number, faults)

@@ -302,7 +302,7 @@ class InternalOptions:
     garrison_admit_per_s: int = 250
     """New agents that a node admits in a second (ours); 0: no limit. Half as many take twice as long after a restart;
     twice as many load the node more."""
-    garrison_most_agents: int = 0
+    garrison_max_agents: int = 0
     """Maximum number of agents of a node (ours); 0: as many as its limit of open files allows."""
     garrison_acceptors: int | None = None
     """Number of processes for agent connections (ours); 0: only the node's own process; None: the node decides."""

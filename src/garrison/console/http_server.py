@@ -57,7 +57,7 @@ class ConsoleServer:
         )
         body = Asked(scope, receive)
         try:
-            found = await self._console.answer(request, lambda most: asked.body_of(body, headers, most))
+            found = await self._console.answer(request, lambda maximum: asked.body_of(body, headers, maximum))
             status, content, more = found.status, found.body.content, [*found.headers]
             more.insert(0, ("Content-Type", found.body.content_type))
         except asked.PeerLeft:

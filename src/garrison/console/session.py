@@ -1,7 +1,7 @@
 """Sessions of logged-in users: the browser has an opaque cookie, and the server has the API token. Pure but for memory.
 
-A session ends after `IDLE_S` without a request, with its token, and with the node. There are at most `MOST` sessions, and
-`MAX_OF_USER` of one user. The session with the oldest request is removed first. Source: spec/api.md 5.2.
+A session ends after `IDLE_S` without a request, with its token, and with the node. There are at most `MAX_SESSIONS`,
+and `MAX_OF_USER` of one user. The session with the oldest request is removed first. Source: spec/api.md 5.2.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from garrison.console.agents.bulk_serve import BulkProgress
 from garrison.ground.entropy import Entropy
 
 IDLE_S = 1800.0
-MOST, MAX_OF_USER = 2000, 20
+MAX_SESSIONS, MAX_OF_USER = 2000, 20
+"""Halved, a team that shares a user is logged out earlier; doubled, repeated log-ins take more memory."""
 RENEW_AT = 2 / 3
 RIGHTS_S = 60.0
 """Time until a user's rights are read again. Half of it needs more calls, and twice as much shows forbidden buttons for
@@ -125,8 +126,8 @@ class BrowserSessions:
         for each in [each for each in self._all.values() if _is_over(each, now)]:
             self.end(each)
         own = [each for each in self._all.values() if each.user == user]
-        for crowd, most in ((own, MAX_OF_USER), (list(self._all.values()), MOST)):
-            if len(crowd) >= most:
+        for crowd, maximum in ((own, MAX_OF_USER), (list(self._all.values()), MAX_SESSIONS)):
+            if len(crowd) >= maximum:
                 self.end(min(crowd, key=lambda each: each.seen_at))
 
 

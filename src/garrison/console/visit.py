@@ -48,10 +48,10 @@ class FormFields:
         """Return all values of the name."""
         return [value for key, value in self.pairs if key == name and value]
 
-    def whole(self, name: str, default: int, most: int) -> int:
-        """Return a number from 0 to `most`, or `default` for any other text."""
+    def whole(self, name: str, default: int, maximum: int) -> int:
+        """Return a number from 0 to `maximum`, or `default` for any other text."""
         text = self[name]
-        return min(int(text), most) if text.isascii() and text.isdigit() and len(text) < 10 else default
+        return min(int(text), maximum) if text.isascii() and text.isdigit() and len(text) < 10 else default
 
     def with_changes(self, **changes: object) -> str:
         """Return the query string with some values replaced, for links to the same list. None removes a name."""

@@ -106,14 +106,14 @@ class EnrollmentServer:
         config: AuthConfig,
         deps: EnrollmentDependencies,
         *,
-        most_silent: int = MAX_SILENT,
-        most_clients: int = MAX_CLIENTS,
+        max_silent: int = MAX_SILENT,
+        max_clients: int = MAX_CLIENTS,
         within_s: float = WITHIN_S,
     ) -> None:
         self._config = config
         self._deps = deps
-        self._most_silent = most_silent
-        self._most_clients = most_clients
+        self._max_silent = max_silent
+        self._max_clients = max_clients
         self._within_s = within_s
         self._password: PasswordFile | None = None
         if config.use_password:
@@ -141,7 +141,7 @@ class EnrollmentServer:
         self.clients = PortListener(
             listener,
             self._serve_soon,
-            max_silent=self._most_silent,
+            max_silent=self._max_silent,
             silent_s=self._within_s,
             room=self._room,
         )
@@ -179,7 +179,7 @@ class EnrollmentServer:
 
     async def _room(self) -> None:
         """Returns when one more client may be accepted. The others wait in the kernel's queue."""
-        while len(self._clients) >= self._most_clients:
+        while len(self._clients) >= self._max_clients:
             self._has_left.clear()
             await self._has_left.wait()
 

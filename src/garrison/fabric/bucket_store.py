@@ -260,9 +260,9 @@ class EngineBucket:
 
     async def entries(self) -> list[BucketEntry]:
         last = await self._last(f"{self._prefix}*")
-        least = last.seq or 0 if last is not None and self._is_readable(last) else 0
+        minimum = last.seq or 0 if last is not None and self._is_readable(last) else 0
         session = await self.ready()
-        return await present_entries(self._follow(session, Stop()), self._name, least)
+        return await present_entries(self._follow(session, Stop()), self._name, minimum)
 
     def _is_readable(self, message: RawStreamMsg) -> bool:
         """False for a message that a watch ignores: waiting for it would never end."""

@@ -132,9 +132,9 @@ async def end_consumer(session: EngineSession, stream: str, consumer: str, subsc
 
 
 async def present_entries(
-    changes: AsyncGenerator[Change, None], name: str, least: int = 0
+    changes: AsyncGenerator[Change, None], name: str, minimum: int = 0
 ) -> list[BucketEntry]:
-    """All entries with which `changes` begin, by key, including later changes up to the revision `least`.
+    """All entries with which `changes` begin, by key, including later changes up to the revision `minimum`.
 
     `EngineAway` when the changes end earlier, or take too long.
     """
@@ -151,7 +151,7 @@ async def present_entries(
                 else:
                     revision = change.revision
                     found.pop(change.key, None)
-                if is_whole and revision >= least:
+                if is_whole and revision >= minimum:
                     return sorted(found.values(), key=lambda entry: entry.key)
     raise EngineAway(f"reading {name}: the cluster engine went away")
 

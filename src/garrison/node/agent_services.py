@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from garrison.channel.listen_server import most_connections
+from garrison.channel.listen_server import max_connections
 from garrison.channel.ports import AgentServerDependencies
 from garrison.channel.server import AgentServer
 from garrison.cluster.control.master_proxy import MasterProxy
@@ -36,7 +36,7 @@ def make_agent_server(node: Node) -> AgentServer | AcceptorPool | None:
         counter_file=node.home.sender_counter,
         count=partial(node.event_counts.note, SERVER),
     )
-    options = replace(node.config.internal, garrison_most_agents=node.plan.most_agents)
+    options = replace(node.config.internal, garrison_max_agents=node.plan.max_agents)
     if not node.plan.acceptors:
         return AgentServer(remote, options, deps)
     return AcceptorPool(
@@ -66,10 +66,10 @@ def make_enrollment(node: Node, master: MasterProxy | None) -> EnrollmentServer 
         proxies=remote.proxy_trusted if remote is not None and remote.proxy_protocol else (),
         may_make_password=lambda: node.lease.is_held() and node.shared.settled.is_set(),
     )
-    connections = most_connections()
+    connections = max_connections()
     return EnrollmentServer(
         auth,
         deps,
-        most_silent=min(MAX_SILENT, connections // 6),
-        most_clients=min(MAX_CLIENTS, connections // 3),
+        max_silent=min(MAX_SILENT, connections // 6),
+        max_clients=min(MAX_CLIENTS, connections // 3),
     )

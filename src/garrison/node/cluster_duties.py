@@ -120,7 +120,7 @@ def make_load_report(node: Node) -> LoadReport:
         node.presence,
         node.clock,
         agents=lambda: node.agents.connected() if node.agents is not None else 0,
-        most_agents=lambda: node.agents.most_agents() if node.agents is not None else 0,
+        max_agents=lambda: node.agents.max_agents() if node.agents is not None else 0,
         events=lambda: node.analysis.pipeline.received,
     )
 

@@ -21,9 +21,9 @@ class OwnApi:
         self._application = application
 
     async def __call__(self, call: ApiCall) -> ApiAnswer:
-        async def read(most: int) -> bytes:
-            if len(call.content) > most:
-                raise ApiError(413, f"the body is longer than {most} bytes", 413)
+        async def read(maximum: int) -> bytes:
+            if len(call.content) > maximum:
+                raise ApiError(413, f"the body is longer than {maximum} bytes", 413)
             return call.content
 
         head = RequestHead(

@@ -134,7 +134,7 @@ class NodeStatus:
             problems=[*alarms, *self._problems(processes)],
             alarms=alarms,
             agents=self._connected(),
-            most_agents=agents.most_agents() if agents is not None else 0,
+            max_agents=agents.max_agents() if agents is not None else 0,
             waiting=agents.waiting() if agents is not None else 0,
             delayed=agents.delayed() if agents is not None else 0,
             events=analysis.pipeline.received,

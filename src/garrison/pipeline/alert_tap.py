@@ -18,18 +18,18 @@ class AlertTap:
         self._clock = clock
         self._hand = hand
         self._outflow = BatchCollector()
-        self._least_level = 0
+        self._min_level = 0
         self._task_set = TaskSet("tap")
         self._shut = Stop()
         self._shut.set()
 
-    def turn(self, least_level: int | None) -> None:
+    def turn(self, min_level: int | None) -> None:
         """Copies alerts of at least this level from now on; None stops."""
-        if least_level is None:
+        if min_level is None:
             self._pipeline.heard_by = None
             self._shut.set()
             return
-        self._least_level = least_level
+        self._min_level = min_level
         self._pipeline.heard_by = self._hear
         if self._shut.is_set():
             self._shut = Stop()
@@ -37,7 +37,7 @@ class AlertTap:
             self._task_set.start(self._flow(self._shut), name="flow")
 
     def _hear(self, level: int, line: bytes) -> None:
-        if level >= self._least_level:
+        if level >= self._min_level:
             self._outflow.add(level, line)
 
     async def _flow(self, shut: Stop) -> None:

@@ -99,15 +99,15 @@ def _are_groups(names: object) -> bool:
         return False
 
 
-def _read(path: Path, most: int) -> bytes:
+def _read(path: Path, maximum: int) -> bytes:
     """The content of a file; empty when there is no file."""
     try:
         with path.open("rb") as file:
-            content = file.read(most + 1)
+            content = file.read(maximum + 1)
     except FileNotFoundError:
         return b""
     except OSError as error:
         raise StoreError(str(path), error.strerror or str(error)) from error
-    if len(content) > most:
-        raise StoreError(str(path), f"it is larger than {most} bytes")
+    if len(content) > maximum:
+        raise StoreError(str(path), f"it is larger than {maximum} bytes")
     return content

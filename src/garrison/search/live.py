@@ -43,10 +43,10 @@ a node that is down."""
 
 
 class ListenRequest(Struct, frozen=True, forbid_unknown_fields=True):
-    """Requests alerts of at least `least_level` for the listeners at `node`; None ends the request."""
+    """Requests alerts of at least `min_level` for the listeners at `node`; None ends the request."""
 
     node: Annotated[str, Meta(min_length=1, max_length=128)]
-    least_level: Annotated[int, Meta(ge=0, le=99)] | None
+    min_level: Annotated[int, Meta(ge=0, le=99)] | None = msgspec.field(name="least_level")
 
 
 class AlertBatch(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):

@@ -17,8 +17,8 @@ Test = Callable[[dict[str, Any], str], bool]
 def matcher(wanted: AlertFilter) -> Test:
     """Return a test that accepts the same alerts as a search with this filter, at any time."""
     tests: list[Test] = []
-    if wanted.least_level:
-        tests.append(lambda alert, line: level_of(alert) >= wanted.least_level)
+    if wanted.min_level:
+        tests.append(lambda alert, line: level_of(alert) >= wanted.min_level)
     if wanted.rule:
         tests.append(lambda alert, line: texts_of(alert, "rule.id") == [wanted.rule])
     if wanted.agent:

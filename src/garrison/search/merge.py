@@ -82,24 +82,24 @@ def bands_of(counted: Iterable[CountedAlerts], buckets: int) -> LevelCounts:
     return found
 
 
-def top_rules(counted: Iterable[CountedAlerts], most: int) -> list[RuleCount]:
+def top_rules(counted: Iterable[CountedAlerts], maximum: int) -> list[RuleCount]:
     """Return the most frequent rules; equal counts are sorted by id."""
     found: dict[str, RuleCount] = {}
     for rule in (rule for each in counted for rule in each.rules):
         known = found.get(rule.id)
         count = rule.count + (known.count if known is not None else 0)
         found[rule.id] = RuleCount(rule.id, rule.level, rule.description, count)
-    return sorted(found.values(), key=lambda rule: (-rule.count, rule.id))[:most]
+    return sorted(found.values(), key=lambda rule: (-rule.count, rule.id))[:maximum]
 
 
-def top_agents(counted: Iterable[CountedAlerts], most: int) -> list[AgentCount]:
+def top_agents(counted: Iterable[CountedAlerts], maximum: int) -> list[AgentCount]:
     """Return the agents with most alerts; equal counts are sorted by id."""
     found: dict[str, AgentCount] = {}
     for agent in (agent for each in counted for agent in each.agents):
         known = found.get(agent.id)
         count = agent.count + (known.count if known is not None else 0)
         found[agent.id] = AgentCount(agent.id, agent.name, count)
-    return sorted(found.values(), key=lambda agent: (-agent.count, agent.id))[:most]
+    return sorted(found.values(), key=lambda agent: (-agent.count, agent.id))[:maximum]
 
 
 def add_values(groups: Iterable[ValueCount]) -> list[ValueCount]:

@@ -60,7 +60,7 @@ class AlertFilter(SearchMessage, frozen=True, kw_only=True):
     """The node whose copy is searched; empty for the asked node's own history."""
     address: Annotated[str, Meta(pattern=r"^[0-9A-Fa-f:.]{0,45}\Z")] = ""
     user: Text = ""
-    least_level: Annotated[int, Meta(ge=0, le=99)] = 0
+    min_level: Annotated[int, Meta(ge=0, le=99)] = msgspec.field(default=0, name="least_level")
     rule: Id = ""
     rule_group: Text = ""
     agent: Text = ""

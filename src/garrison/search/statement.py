@@ -129,8 +129,8 @@ def _filter_condition(wanted: AlertFilter) -> Statement:
             Statement(text, tuple(engine_text(each) if isinstance(each, str) else each for each in values))
         )
 
-    if wanted.least_level:
-        add('"rule.level" >= ?', wanted.least_level)
+    if wanted.min_level:
+        add('"rule.level" >= ?', wanted.min_level)
     if wanted.rule:
         add('"rule.id" = ?', wanted.rule)
     if wanted.agent:

@@ -52,8 +52,8 @@ SetTap = Callable[[int | None], None]
 class StreamListener:
     """One listener. See `garrison.api.ports.AlertListener`."""
 
-    def __init__(self, least_level: int, clock: Clock, leave: Callable[[StreamListener], None]) -> None:
-        self.least_level = least_level
+    def __init__(self, min_level: int, clock: Clock, leave: Callable[[StreamListener], None]) -> None:
+        self.min_level = min_level
         self.buffer = ListenerBuffer()
         self.is_over = False
         self._clock = clock
@@ -100,14 +100,14 @@ class AlertStream:
 
     # -- listeners
 
-    def listen(self, least_level: int) -> StreamListener:
-        """Add a listener for alerts of at least `least_level`. Raises `Refused` when there are too many.
+    def listen(self, min_level: int) -> StreamListener:
+        """Add a listener for alerts of at least `min_level`. Raises `Refused` when there are too many.
 
         The listener is removed by `leave`, or after some time without a call of `wait`.
         """
         if len(self._listeners) >= MAX_LISTENERS:
             raise Refused("too many live views of alerts at this node: use another node", TOO_MANY)
-        listener = StreamListener(least_level, self._clock, self._forget)
+        listener = StreamListener(min_level, self._clock, self._forget)
         listener.is_over = self._is_over
         self._listeners.add(listener)
         self._listeners_changed()
@@ -124,7 +124,7 @@ class AlertStream:
             self._listeners_changed()
 
     def _local_level(self) -> int | None:
-        return min((each.least_level for each in self._listeners), default=None)
+        return min((each.min_level for each in self._listeners), default=None)
 
     def _listeners_changed(self) -> None:
         news, self._interest_changed = self._interest_changed, Stop()
@@ -195,11 +195,11 @@ class AlertStream:
         interest = decode_interest(data)
         if interest.node == self._link.node_name:
             return
-        if interest.least_level is None:
+        if interest.min_level is None:
             self._wanted.pop(interest.node, None)
         else:
             until = self._clock.monotonic() + INTEREST_TTL_S
-            self._wanted[interest.node] = (interest.least_level, until)
+            self._wanted[interest.node] = (interest.min_level, until)
         self._update_tap()
 
     # -- alerts
@@ -219,7 +219,7 @@ class AlertStream:
     def _deliver(self, node: str, batch: AlertBatch) -> None:
         alerts = alerts_of(node, batch)
         for listener in self._listeners:
-            wanted = [each for each in alerts if level_of(each.alert) >= listener.least_level]
+            wanted = [each for each in alerts if level_of(each.alert) >= listener.min_level]
             listener.buffer.take(node, batch, wanted)
             listener.notify()
 

@@ -42,8 +42,8 @@ def correlation_of(
         counted.append(CorrelatedRule(uuid, tuple(group_by), field))
     if not counted:
         raise NotExpressible("the correlation names no rule")
-    least = len(counted) if kind == "temporal_ordered" else 1
-    count = _count(condition, least, len(counted) if kind.startswith("temporal") else MAX_COUNT)
+    minimum = len(counted) if kind == "temporal_ordered" else 1
+    count = _count(condition, minimum, len(counted) if kind.startswith("temporal") else MAX_COUNT)
     return CorrelationLogic(kind, tuple(counted), count, rule.timespan.seconds, rule.generate)
 
 
@@ -54,11 +54,11 @@ def _uuid(reference: str, uuids: Mapping[str, set[str]]) -> str:
     return next(iter(found))
 
 
-def _count(condition: SigmaCorrelationCondition, least: int, most: int) -> int:
+def _count(condition: SigmaCorrelationCondition, minimum: int, maximum: int) -> int:
     operator = condition.op.name.lower()
     if operator not in ("gt", "gte"):
         raise NotExpressible(f"the condition `{operator}` is decided only after the time span; use gt or gte")
     count = math.ceil(condition.count) if operator == "gte" else math.floor(condition.count) + 1
-    if not least <= count <= most:
-        raise NotExpressible(f"this correlation can count {least} to {most}, not {count}")
+    if not minimum <= count <= maximum:
+        raise NotExpressible(f"this correlation can count {minimum} to {maximum}, not {count}")
     return count

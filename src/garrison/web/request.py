@@ -68,17 +68,17 @@ def _is_in(address: str, proxies: Sequence[Network]) -> bool:
     return any(parsed in network for network in proxies)
 
 
-async def body_of(request: Request, headers: Mapping[str, str], most: int) -> bytes:
-    """The whole body. `TooLong` as soon as it exceeds `most` bytes; `TooSlow`; `PeerLeft`."""
+async def body_of(request: Request, headers: Mapping[str, str], maximum: int) -> bytes:
+    """The whole body. `TooLong` as soon as it exceeds `maximum` bytes; `TooSlow`; `PeerLeft`."""
     declared = headers.get("content-length", "0")
-    if declared.isdigit() and int(declared) > most:
+    if declared.isdigit() and int(declared) > maximum:
         raise TooLong
     found = bytearray()
     try:
         async with asyncio.timeout(BODY_WITHIN_S):
             async for chunk in request.stream():
                 found += chunk
-                if len(found) > most:
+                if len(found) > maximum:
                     raise TooLong
     except TimeoutError as error:
         raise TooSlow from error

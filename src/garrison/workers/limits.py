@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from garrison.channel.listen_server import RESERVED_FILES, most_agents
+from garrison.channel.listen_server import RESERVED_FILES, max_agents
 from garrison.config.model import InternalOptions
 
 AGENT_BYTES = 12_000
@@ -39,15 +39,15 @@ class ProcessPlan:
 
     acceptors: int
     analyzers: int
-    most_agents: int
+    max_agents: int
     words: str
     warning: str = ""
 
 
 def plan_processes(limits: MachineLimits, options: InternalOptions) -> ProcessPlan:
     """The plan for a node on this machine."""
-    a_process = most_agents(max(64, limits.files - RESERVED_FILES))
-    wanted = options.garrison_most_agents
+    a_process = max_agents(max(64, limits.files - RESERVED_FILES))
+    wanted = options.garrison_max_agents
     acceptors = options.garrison_acceptors
     if acceptors is None:
         needed = -(-wanted // a_process) if wanted > a_process else 0
@@ -56,26 +56,26 @@ def plan_processes(limits: MachineLimits, options: InternalOptions) -> ProcessPl
     by_memory = (
         max(64, (limits.memory_bytes - NODE_BYTES) // AGENT_BYTES) if limits.memory_bytes else by_files
     )
-    most = min(by_files, by_memory)
-    found = min(most, wanted) if wanted else most
+    maximum = min(by_files, by_memory)
+    found = min(maximum, wanted) if wanted else maximum
     analyzers = options.garrison_analyzers or 0
     return ProcessPlan(
         acceptors=acceptors,
         analyzers=analyzers,
-        most_agents=found,
+        max_agents=found,
         words=_words(limits, acceptors, analyzers, found),
         warning=_warning(wanted, by_files, by_memory),
     )
 
 
-def _words(limits: MachineLimits, acceptors: int, analyzers: int, most: int) -> str:
+def _words(limits: MachineLimits, acceptors: int, analyzers: int, maximum: int) -> str:
     memory = (
         f"{limits.memory_bytes / (1 << 30):.1f} GiB of memory" if limits.memory_bytes else "unknown memory"
     )
     processes = f"{acceptors} acceptors" if acceptors else "connections in the node's own process"
     analysis = "an analyzer" if analyzers else "analysis in the node's own process"
     return (
-        f"This node can hold {most} agents: {limits.files} open files a process, {memory}, {limits.cores} cores; "
+        f"This node can hold {maximum} agents: {limits.files} open files a process, {memory}, {limits.cores} cores; "
         f"{processes}, {analysis}."
     )
 

@@ -193,7 +193,7 @@ class ChildFailed(Message, frozen=True):
 class AcceptorFigures(Message, frozen=True):
     """The state of an acceptor. `delayed`, `offered` and `dropped` count since its start."""
 
-    most_agents: Count
+    max_agents: Count
     waiting: Count
     delayed: Count
     departing: Count
@@ -346,7 +346,7 @@ class AnalyzerFigures(Message, frozen=True):
 class WatchAlerts(Message, frozen=True):
     """Copy alerts of at least this level to the hub from now on; None stops."""
 
-    least_level: Annotated[int, Meta(ge=0, le=99)] | None
+    min_level: Annotated[int, Meta(ge=0, le=99)] | None
 
 
 class Alerts(Message, frozen=True):

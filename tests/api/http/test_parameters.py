@@ -115,7 +115,7 @@ def test_no_name_of_a_file_leaves_its_folder(text: str) -> None:
 
 def test_bodies() -> None:
     members = [
-        BodyMember(name="name", required=True, most=5),
+        BodyMember(name="name", required=True, maximum=5),
         BodyMember(name="force", kind="object"),
         BodyMember(name="n", kind="integer"),
     ]

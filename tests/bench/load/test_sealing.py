@@ -28,14 +28,14 @@ def test_frames_open_with_the_agents_key_and_count_up() -> None:
 
 
 @given(st.integers(1, 300), st.integers(1, 100), st.integers(1, 1000))
-def test_all_agents_together_send_every_event_in_turn(count: int, agents: int, most: int) -> None:
+def test_all_agents_together_send_every_event_in_turn(count: int, agents: int, maximum: int) -> None:
     events = [b"%d" % number for number in range(count)]
-    shares = [share_of(events, agent, agents, most) for agent in range(agents)]
+    shares = [share_of(events, agent, agents, maximum) for agent in range(agents)]
     rounds = min(map(len, shares))
     sent = [shares[agent][turn] for turn in range(rounds) for agent in range(agents)]
     assert sent == [events[number % count] for number in range(len(sent))]
-    assert sum(map(len, shares)) <= max(most, agents)
-    if most >= count + agents:
+    assert sum(map(len, shares)) <= max(maximum, agents)
+    if maximum >= count + agents:
         assert set(sent) == set(events)
 
 

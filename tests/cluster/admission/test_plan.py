@@ -41,12 +41,12 @@ MARKS = AdmissionLimits(low_disk_bytes=64 * MIB, engine_away_s=30)
         (NodeCondition(now=100, free_bytes=64 * MIB - 1), (), (Reason.DISK,)),
         (NodeCondition(now=100, free_bytes=100 * MIB), (Reason.DISK,), (Reason.DISK,)),
         (NodeCondition(now=100, free_bytes=128 * MIB), (Reason.DISK,), ()),
-        (NodeCondition(now=100, agents=99, most_agents=100), (), ()),
-        (NodeCondition(now=100, agents=100, most_agents=100), (), (Reason.FULL,)),
-        (NodeCondition(now=100, agents=99, most_agents=100), (Reason.FULL,), (Reason.FULL,)),
-        (NodeCondition(now=100, agents=98, most_agents=100), (Reason.FULL,), ()),
-        (NodeCondition(now=100, agents=1, most_agents=1), (), (Reason.FULL,)),
-        (NodeCondition(now=100, agents=0, most_agents=1), (Reason.FULL,), ()),
+        (NodeCondition(now=100, agents=99, max_agents=100), (), ()),
+        (NodeCondition(now=100, agents=100, max_agents=100), (), (Reason.FULL,)),
+        (NodeCondition(now=100, agents=99, max_agents=100), (Reason.FULL,), (Reason.FULL,)),
+        (NodeCondition(now=100, agents=98, max_agents=100), (Reason.FULL,), ()),
+        (NodeCondition(now=100, agents=1, max_agents=1), (), (Reason.FULL,)),
+        (NodeCondition(now=100, agents=0, max_agents=1), (Reason.FULL,), ()),
         (NodeCondition(now=100, agents=5), (), ()),
         (NodeCondition(now=100, is_draining=True), (), (Reason.DRAINING,)),
         (NodeCondition(now=100, engine_away_since=71), (), ()),
@@ -82,7 +82,7 @@ class Doors:
     def connected(self) -> int:
         return self.agents
 
-    def most_agents(self) -> int:
+    def max_agents(self) -> int:
         return 100
 
 

@@ -34,7 +34,7 @@ class World:
         self.marks: dict[str, object] = {}
         self.status: dict[str, AgentStatus] = {}
         self.closed: dict[str, str] = {}
-        self.most: dict[str, int] = {}
+        self.maximum: dict[str, int] = {}
         self.nodes = list(agents)
         self.addresses = {node: f"10.0.0.{place + 1}" for place, node in enumerate(agents)}
         self.orders: list[tuple[str, list[str], float]] = []
@@ -74,7 +74,7 @@ class World:
         return [
             NodeInfo(
                 name=node, instance="i", type="master", version="4", address=self.addresses[node], joined_at=place,
-                is_member=node == "a", agents=count, most_agents=self.most.get(node, 1000),
+                is_member=node == "a", agents=count, most_agents=self.maximum.get(node, 1000),
                 closed=self.closed.get(node, ""),
             )
             for place, (node, count) in enumerate(self.counts().items())
@@ -161,7 +161,7 @@ def test_configured_it_looks_by_itself_and_rests_when_all_is_well() -> None:
         (lambda world: world.nodes.remove("c"), "not every node is there: c"),
         (lambda world: world.nodes.remove("a"), "not every node is there: 10.0.0.1, a"),
         (lambda world: world.listener("m2"), "less than a minute ago"),
-        (lambda world: world.most.update({"b": 0, "c": 0}), "fewer than two"),
+        (lambda world: world.maximum.update({"b": 0, "c": 0}), "fewer than two"),
     ],
 )
 def test_nobody_is_moved_while_the_cluster_is_unwell(spoil: Callable[[World], None], word: str) -> None:

@@ -53,7 +53,7 @@ def test_sources_take_turns_and_a_crowd_waits_for_itself() -> None:
 
 
 def test_handshakes_that_others_owe_an_answer_are_bounded() -> None:
-    stile: AdmissionQueue[str] = AdmissionQueue(1000.0, most_unfinished=3)
+    stile: AdmissionQueue[str] = AdmissionQueue(1000.0, max_unfinished=3)
     assert not stile.enter("a", "s", 0, 3) and not stile.enter("b", "s", 0, 0), (
         "a new connection does not overtake"
     )
@@ -64,7 +64,7 @@ def test_handshakes_that_others_owe_an_answer_are_bounded() -> None:
 
 
 def test_the_last_of_the_longest_crowd_goes_when_the_line_is_too_long_and_nobody_waits_for_ever() -> None:
-    stile: AdmissionQueue[str] = AdmissionQueue(1.0, most_in_line=3)
+    stile: AdmissionQueue[str] = AdmissionQueue(1.0, max_in_line=3)
     stile.enter("in", "s", 0, 0)
     for number, (peer, source) in enumerate((("a1", "a"), ("a2", "a"), ("b1", "b"))):
         assert not stile.enter(peer, source, number, 0) and stile.excess() is None
@@ -153,8 +153,8 @@ def test_what_waits_in_the_line_is_bounded_in_memory(tmp_path: Path, monkeypatch
 
 def test_a_node_takes_no_more_agents_than_it_may(tmp_path: Path) -> None:
     async def play() -> None:
-        async with running(Node(tmp_path, options(garrison_most_agents=3))) as node:
-            assert node.server.most_agents() == 3
+        async with running(Node(tmp_path, options(garrison_max_agents=3))) as node:
+            assert node.server.max_agents() == 3
             agents = crowd_of(node, 4)
             peers = [await StockAgent(agent).connect(node.port) for agent in agents]
             answers = [await peer.hello() for peer in peers]

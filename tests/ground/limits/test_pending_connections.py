@@ -8,9 +8,9 @@ from hypothesis import strategies as st
 from garrison.ground.limits.pending_connections import SMALL_BYTES, PendingConnections
 
 
-def room(most: int = 6, most_of_source: int = 4, most_bytes: int = 10_000) -> PendingConnections[str]:
+def room(maximum: int = 6, max_of_source: int = 4, max_bytes: int = 10_000) -> PendingConnections[str]:
     return PendingConnections(
-        max_count=most, max_of_source=most_of_source, max_bytes=most_bytes, timeout_s=60
+        max_count=maximum, max_of_source=max_of_source, max_bytes=max_bytes, timeout_s=60
     )
 
 

@@ -15,7 +15,7 @@ from tests.support.wait import until
 
 
 def test_a_round_is_spent_and_the_next_begins_anew() -> None:
-    turns: FairScheduler[str] = FairScheduler(most=100)
+    turns: FairScheduler[str] = FairScheduler(maximum=100)
     turns.spend(99)
     assert not turns.is_spent
     turns.spend(5)
@@ -29,7 +29,7 @@ def test_a_round_is_spent_and_the_next_begins_anew() -> None:
 
 
 def test_a_turn_counts_even_without_events_and_each_has_one() -> None:
-    turns: FairScheduler[int] = FairScheduler(most=3 * MIN_TURN)
+    turns: FairScheduler[int] = FairScheduler(maximum=3 * MIN_TURN)
     for peer in range(5):
         turns.wait(peer)
     turns.begin()
@@ -43,7 +43,7 @@ def test_a_turn_counts_even_without_events_and_each_has_one() -> None:
 
 
 def test_those_who_wait_are_bounded() -> None:
-    turns: FairScheduler[int] = FairScheduler(most=1, most_waiting=2)
+    turns: FairScheduler[int] = FairScheduler(maximum=1, max_waiting=2)
     turns.spend(1)
     turns.wait(1)
     assert turns.is_spent
@@ -64,13 +64,13 @@ def test_a_flood_of_many_agents_leaves_everybody_else_a_turn(tmp_path: Path) -> 
             players = [await StockAgent(agent).connect(node.port) for agent in AGENTS]
             for player in players:
                 assert await player.hello() == control.ACK
-            most, before = 0, 0
+            maximum, before = 0, 0
             for player in players:
                 player.send(*[f"1:a:{number}".encode() for number in range(EACH)])
             while len(node.events) < EACH * len(players):
                 await asyncio.sleep(0)
-                most, before = max(most, len(node.events) - before), len(node.events)
-            assert most <= MAX_EVENTS + MAX_STEP_MESSAGES
+                maximum, before = max(maximum, len(node.events) - before), len(node.events)
+            assert maximum <= MAX_EVENTS + MAX_STEP_MESSAGES
             for agent in AGENTS:
                 lines = [int(event.text) for event in node.events if event.agent.id == agent.id]
                 assert lines == list(range(EACH))

@@ -294,8 +294,8 @@ class ApiNode:
             address=address,
         )
 
-        async def read(most: int) -> bytes:
-            if len(content) > most:
+        async def read(maximum: int) -> bytes:
+            if len(content) > maximum:
                 raise ApiError(413, "too long", 413)
             return content
 
@@ -364,7 +364,7 @@ async def api_node(
     store = SecurityStore(hub.link(name), folder, settings, clock, entropy, lambda: is_master, words.update)
     groups, cluster = PlayedGroups(), PlayedCluster(name=name)
     agents = PlayedAgents(manager_row(cluster.host_name, name))
-    alerts, stream = PlayedAlerts(logs=folder), AlertStream(hub.link(name), clock, lambda least_level: None)
+    alerts, stream = PlayedAlerts(logs=folder), AlertStream(hub.link(name), clock, lambda min_level: None)
     api = Api(
         home=Home(folder),
         settings=settings,

@@ -44,8 +44,8 @@ class Lab:
         cookie = "; ".join(f"{name}={value}" for name, value in self.cookies.items())
         deps = {"host": "console", "cookie": cookie, "accept-language": self.language, **(headers or {})}
 
-        async def read(most: int) -> bytes:
-            assert len(body) <= most
+        async def read(maximum: int) -> bytes:
+            assert len(body) <= maximum
             return body
 
         request = ConsoleRequest(method=method, path=where, query=query, headers=deps, address="192.0.2.50")

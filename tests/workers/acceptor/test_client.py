@@ -480,9 +480,9 @@ def test_a_full_node_says_so(tmp_path: Path) -> None:
         held = [await hub.connect(agent) for agent in CROWD[:3]]
         late = await StockAgent(WEB).connect(hub.port)
         assert b"as many agents as it may" in await late.hello()
-        assert hub.acceptor_pool.connected() == hub.acceptor_pool.most_agents() == len(held)
+        assert hub.acceptor_pool.connected() == hub.acceptor_pool.max_agents() == len(held)
 
-    scene(play, tmp_path, garrison_most_agents=3)
+    scene(play, tmp_path, garrison_max_agents=3)
 
 
 def test_what_was_heard_once_is_not_heard_again_at_another_acceptor(tmp_path: Path) -> None:

@@ -44,7 +44,7 @@ def test_an_agent_has_one_holder(steps: list[tuple[str, str, int]]) -> None:
 
 
 def test_agents_are_known_while_they_are_served_and_a_little_before() -> None:
-    held = HeldAgents(most_looked_up=2)
+    held = HeldAgents(max_looked_up=2)
     held.learn(WEB, "sum")
     assert held.get("001") is WEB and held.sum_of(("web",)) == "sum" and not len(held)
     held.hold(WEB)

@@ -174,17 +174,17 @@ class FollowedFile:
 
     def _skip_large_backlog(self) -> None:
         """Skip the beginning of files that grew by more than `max-size` while the agent did not run."""
-        most = self.config.max_size
+        maximum = self.config.max_size
         for generation in self._generations:
             behind = os.fstat(generation.descriptor).st_size - generation.splitter.offset
-            if not most or behind <= most:
+            if not maximum or behind <= maximum:
                 continue
             end = os.fstat(generation.descriptor).st_size
-            start = _behind_newline(generation.descriptor, end - most)
+            start = _behind_newline(generation.descriptor, end - maximum)
             skipped = start - generation.splitter.offset
             generation.start_at(start)
             text = (
-                f"File '{self.path}' grew by more than max-size ({most} bytes) while the agent did not run. "
+                f"File '{self.path}' grew by more than max-size ({maximum} bytes) while the agent did not run. "
                 f"Skipping {skipped} bytes."
             )
             self._log("WARNING", text)

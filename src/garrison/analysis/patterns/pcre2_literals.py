@@ -64,17 +64,17 @@ class _LiteralReader:
         run = b""
         while self.at < len(self._source) and self._source[self.at] not in b"|)":
             piece = self._piece(depth)
-            least = self._quantifier()
-            if isinstance(piece, bytes) and least is None:
+            minimum = self._quantifier()
+            if isinstance(piece, bytes) and minimum is None:
                 run += piece
                 continue
             if isinstance(piece, bytes):
-                best = _better(best, frozenset({run + piece if least else run}))
+                best = _better(best, frozenset({run + piece if minimum else run}))
                 run = b""
                 continue
             best = _better(best, frozenset({run}))
             run = b""
-            if piece is not None and least != 0:
+            if piece is not None and minimum != 0:
                 best = _better(best, piece)
         return _better(best, frozenset({run}))
 

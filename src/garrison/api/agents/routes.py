@@ -27,12 +27,12 @@ COMPONENT = Parameter(name="component", choices=tuple(orders.COMPONENTS), requir
 CONFIGURATION = Parameter(name="configuration", choices=orders.CONFIGURATIONS, required=True)
 BOTH = "agent:modify_group group:modify_assignments"
 RESPONSE = (
-    BodyMember(name="command", form=formats.RESPONSE, required=True, most=255),
-    BodyMember(name="arguments", kind="strings", form=formats.ANY, most=1000, most_items=100),
+    BodyMember(name="command", form=formats.RESPONSE, required=True, maximum=255),
+    BodyMember(name="arguments", kind="strings", form=formats.ANY, maximum=1000, max_items=100),
     BodyMember(name="alert", kind="object"),
 )
-NAME = BodyMember(name="name", form=formats.NAMES, documented=formats.NEW_AGENT, required=True, most=512)
-IP = BodyMember(name="ip", most=80)
+NAME = BodyMember(name="name", form=formats.NAMES, documented=formats.NEW_AGENT, required=True, maximum=512)
+IP = BodyMember(name="ip", maximum=80)
 ENABLED = BodyMember(name="enabled", kind="boolean")
 FORCE = BodyMember(
     name="force",
@@ -42,9 +42,9 @@ FORCE = BodyMember(
         BodyMember(
             name="disconnected_time",
             kind="object",
-            members=(ENABLED, BodyMember(name="value", form=formats.TIMEFRAME, most=12)),
+            members=(ENABLED, BodyMember(name="value", form=formats.TIMEFRAME, maximum=12)),
         ),
-        BodyMember(name="after_registration_time", form=formats.TIMEFRAME, most=12),
+        BodyMember(name="after_registration_time", form=formats.TIMEFRAME, maximum=12),
     ),
 )
 
@@ -228,7 +228,7 @@ def group_routes() -> list[Route]:
     read, one = "group:read", [GROUP]
     some = Parameter(name="groups_list", form=formats.GROUP, is_list=True, default=())
     gone = Parameter(name="groups_list", form=formats.GROUP_OR_ALL, is_list=True, required=True)
-    new = Body(members=(BodyMember(name="group_id", form=formats.NEW_GROUP, required=True, most=128),))
+    new = Body(members=(BodyMember(name="group_id", form=formats.NEW_GROUP, required=True, maximum=128),))
     name = Parameter(name="file_name", form=formats.FILE_NAME, required=True)
     kinds = Parameter(
         name="type", choices=("conf", "rootkit_files", "rootkit_trojans", "rcl"), is_list=True, default=()

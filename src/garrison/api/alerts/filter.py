@@ -26,7 +26,7 @@ TIMES = (
     Parameter(name="until", form=MOMENT, default="", about="the same; the default is now"),
 )
 FILTERS = (
-    Parameter(name="level", default=0, most=MAX_LEVEL, about="the lowest level"),
+    Parameter(name="level", default=0, maximum=MAX_LEVEL, about="the lowest level"),
     Parameter(name="rule", form=formats.NUMBERS, default="", about="the id of a rule"),
     Parameter(name="rule_group", form=TEXT, default="", about="a group of rules"),
     Parameter(name="agent", form=TEXT, default="", about="the id or name of an agent"),
@@ -58,7 +58,7 @@ def filter_of(
         kind=kind,
         address=address_of(values["address"]),
         user=values["user"],
-        least_level=values["level"],
+        min_level=values["level"],
         rule=values["rule"],
         rule_group=values["rule_group"],
         agent=values["agent"],

@@ -14,16 +14,18 @@ from garrison.search.export_client import FORMATS
 from garrison.search.messages import MAX_BUCKETS, MAX_HITS, MAX_LINES, MAX_ROWS
 
 PAGE = (
-    Parameter(name="offset", default=0, most=MAX_HITS, about="the first alert"),
-    Parameter(name="limit", default=50, least=1, most=MAX_LINES, about="alerts of a page"),
+    Parameter(name="offset", default=0, maximum=MAX_HITS, about="the first alert"),
+    Parameter(name="limit", default=50, minimum=1, maximum=MAX_LINES, about="alerts of a page"),
 )
-BUCKETS = Parameter(name="buckets", default=60, least=1, most=MAX_BUCKETS, about="time spans of equal length")
+BUCKETS = Parameter(
+    name="buckets", default=60, minimum=1, maximum=MAX_BUCKETS, about="time spans of equal length"
+)
 WAIT = Parameter(
     name="wait_for_complete", is_flag=True, default=False, about="without effect: a node searches for 20 s"
 )
 COUNT = (
     Parameter(name="by", form=FIELDS, default="rule.id", about="up to four fields: user.name,source.ip"),
-    Parameter(name="limit", default=50, least=1, most=MAX_ROWS, about="the most frequent groups"),
+    Parameter(name="limit", default=50, minimum=1, maximum=MAX_ROWS, about="the most frequent groups"),
 )
 EXPORT = (
     Parameter(name="format", choices=tuple(FORMATS), default="jsonl", about="the format of the file"),

@@ -88,10 +88,10 @@ class Application:
         self.api = api
         self.counters = CallCounters()
         self.connections: Callable[[], int] = lambda: 0
-        most = api.settings.get("access.max_request_per_minute")
+        maximum = api.settings.get("access.max_request_per_minute")
         is_global = api.settings.get("access.legacy_global_counter")
-        self._client_limit = WindowLimit(None if is_global else most or None)
-        self._total_limit = WindowLimit((most if is_global else most * GLOBAL_FACTOR) or None)
+        self._client_limit = WindowLimit(None if is_global else maximum or None)
+        self._total_limit = WindowLimit((maximum if is_global else maximum * GLOBAL_FACTOR) or None)
         self._lenient = frozenset(api.settings.get("compat.lenient"))
 
     async def answer(self, head: RequestHead, read_body: ReadBody) -> ApiReply:
@@ -161,7 +161,7 @@ class Application:
     async def _checked_call(
         self, found: Route, parts: list[str], head: RequestHead, caller: Caller, read_body: ReadBody
     ) -> Call:
-        content = await read_body(self._most_bytes(found))
+        content = await read_body(self._max_bytes(found))
         values = {
             **parsed_path(found.path_values, path_texts(found, parts)),
             **parsed_query(found.declared(), query_pairs(head.query), self._lenient | _leniences_of(found)),
@@ -171,11 +171,11 @@ class Application:
         wanted = _precondition(head) if found.is_conditional else ()
         return Call(values, body, caller, self.api.clock.now(), head.address, token, wanted)
 
-    def _most_bytes(self, found: Route) -> int:
+    def _max_bytes(self, found: Route) -> int:
         if found.body is None:
             return MAX_STRAY_BYTES
-        if found.body.most_bytes:
-            return found.body.most_bytes
+        if found.body.max_bytes:
+            return found.body.max_bytes
         if found.body.content_type == JSON:
             return MAX_JSON_BYTES
         return int(self.api.settings.get("max_upload_size")) or 1 << 30

@@ -30,11 +30,11 @@ class ValueFormat:
 
     name: str
     pattern: re.Pattern[str]
-    most: int = 1024
+    maximum: int = 1024
 
     def fits(self, value: str) -> bool:
         """True when `value` has this format."""
-        return len(value) <= self.most and self.pattern.fullmatch(value) is not None
+        return len(value) <= self.maximum and self.pattern.fullmatch(value) is not None
 
     def schema(self, *, is_item: bool = False) -> dict[str, Any]:
         """The format as an OpenAPI schema, with ECMA-262 expressions (flag `u`).
@@ -47,14 +47,14 @@ class ValueFormat:
         return {
             "type": "string",
             "format": self.name,
-            "maxLength": self.most,
+            "maxLength": self.maximum,
             "pattern": f"^{alone}(?:{text})$",
         }
 
 
-def form(name: str, pattern: str, most: int = 1024, flags: int = 0) -> ValueFormat:
-    """Create a format; `most` is the largest number of characters."""
-    return ValueFormat(name, re.compile(pattern, flags), most)
+def form(name: str, pattern: str, maximum: int = 1024, flags: int = 0) -> ValueFormat:
+    """Create a format; `maximum` is the largest number of characters."""
+    return ValueFormat(name, re.compile(pattern, flags), maximum)
 
 
 NUMBERS = form("numbers", r"[0-9]+", 32)

@@ -55,7 +55,7 @@ class HttpServer:
         reply = self._preflight(head)
         if reply is None:
             try:
-                reply = await self._application.answer(head, lambda most: _read(request, headers, most))
+                reply = await self._application.answer(head, lambda maximum: _read(request, headers, maximum))
             except web_request.PeerLeft:
                 return
         more = (POLICY, ("Content-Type", reply.content_type), *self._cors(head), *reply.headers)
@@ -88,11 +88,11 @@ class HttpServer:
         return envelope.ApiReply(200, b"", headers=allowed)
 
 
-async def _read(request: Request, headers: Mapping[str, str], most: int) -> bytes:
+async def _read(request: Request, headers: Mapping[str, str], maximum: int) -> bytes:
     """The whole body; errors 413 and 408."""
     try:
-        return await web_request.body_of(request, headers, most)
+        return await web_request.body_of(request, headers, maximum)
     except web_request.TooLong:
-        raise ApiError(413, f"the body is longer than {most} bytes", 413) from None
+        raise ApiError(413, f"the body is longer than {maximum} bytes", 413) from None
     except web_request.TooSlow:
         raise ApiError(408, "the body did not come in time", title="Request Timeout") from None

@@ -124,16 +124,16 @@ def _member(member: BodyMember) -> Tree:
             return {
                 "type": "array",
                 "items": _member(replace(member, kind="string")),
-                "maxItems": member.most_items,
+                "maxItems": member.max_items,
             }
         case "object" if member.members:
             return _object(member.members)
         case "integer":
-            return {"type": "integer", "minimum": member.least, "maximum": member.most}
+            return {"type": "integer", "minimum": member.minimum, "maximum": member.maximum}
         case "string":
-            found: Tree = {"type": "string", "maxLength": member.most}
+            found: Tree = {"type": "string", "maxLength": member.maximum}
             if (form := member.documented or member.form) is not None:
-                found |= form.schema() | {"maxLength": min(member.most, form.most)}
+                found |= form.schema() | {"maxLength": min(member.maximum, form.maximum)}
             if member.choices:
                 found["enum"] = list(member.choices)
             return found

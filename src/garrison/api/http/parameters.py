@@ -30,7 +30,7 @@ Values = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Parameter:
-    """One parameter. Without `form` it is a number (`least` to `most`) or, with `is_flag`, true or false."""
+    """One parameter. Without `form` it is a number (`minimum` to `maximum`) or, with `is_flag`, true or false."""
 
     name: str
     form: ValueFormat | None = None
@@ -38,8 +38,8 @@ class Parameter:
     default: Any = None
     is_list: bool = False
     is_flag: bool = False
-    least: int = 0
-    most: int = 1 << 62
+    minimum: int = 0
+    maximum: int = 1 << 62
     choices: tuple[str, ...] = ()
     documented: ValueFormat | None = None
     """The documented format, when the API accepts more than it documents."""
@@ -74,13 +74,13 @@ class Parameter:
         if not text.isascii() or not text.lstrip("-").isdigit() or len(text) > 40:
             raise malformed(f"{self.name}: '{text[:60]}' is no number")
         number = int(text)
-        if not self.least <= number <= self.most:
-            raise malformed(f"{self.name}: {text[:40]} is not between {self.least} and {self.most}")
+        if not self.minimum <= number <= self.maximum:
+            raise malformed(f"{self.name}: {text[:40]} is not between {self.minimum} and {self.maximum}")
         return number
 
     def schema(self) -> dict[str, Any]:
         """The parameter's type as an OpenAPI schema."""
-        one: dict[str, Any] = {"type": "integer", "minimum": self.least, "maximum": self.most}
+        one: dict[str, Any] = {"type": "integer", "minimum": self.minimum, "maximum": self.maximum}
         if self.is_flag:
             one = {"type": "boolean"}
         elif self.choices:
@@ -106,8 +106,8 @@ def flag(name: str, default: bool = False, about: str = "") -> Parameter:
 
 PRETTY = flag("pretty", about="indent the answer")
 WAIT = flag("wait_for_complete", about="no time limit for the call")
-OFFSET = Parameter(name="offset", default=0, most=10**30, about="the first item")
-LIMIT = Parameter(name="limit", default=DEFAULT_LIMIT, least=1, most=MAX_LIMIT, about="items of a page")
+OFFSET = Parameter(name="offset", default=0, maximum=10**30, about="the first item")
+LIMIT = Parameter(name="limit", default=DEFAULT_LIMIT, minimum=1, maximum=MAX_LIMIT, about="items of a page")
 SORT = Parameter(name="sort", form=formats.SORT, default="", about="[+|-]field,field")
 SEARCH = Parameter(
     name="search", form=formats.SEARCH, default="", about="text in any field; -text: without it"
@@ -125,10 +125,12 @@ DISTINCT = flag("distinct", about="each item once")
 LIST = (OFFSET, LIMIT, SORT, SEARCH, SELECT, Q, DISTINCT)
 
 
-def listing(without: str = "", *, most: int = MAX_LIMIT) -> tuple[Parameter, ...]:
+def listing(without: str = "", *, maximum: int = MAX_LIMIT) -> tuple[Parameter, ...]:
     """The parameters of a list call, except those named in `without`."""
     left_out = set(without.split())
-    limit = Parameter(name="limit", default=min(DEFAULT_LIMIT, most), least=1, most=most, about=LIMIT.about)
+    limit = Parameter(
+        name="limit", default=min(DEFAULT_LIMIT, maximum), minimum=1, maximum=maximum, about=LIMIT.about
+    )
     return tuple(limit if each is LIMIT else each for each in LIST if each.name not in left_out)
 
 
@@ -197,7 +199,7 @@ def parsed_path(declared: Sequence[Parameter], found: Mapping[str, str]) -> dict
 class BodyMember:
     """One member of a JSON body. `kind` is `string`, `integer`, `boolean`, `object` or `strings`.
 
-    `most` is the largest length of a text, also of each item, or the highest number. An object without `members`
+    `maximum` is the largest length of a text, also of each item, or the highest number. An object without `members`
     takes any members.
     """
 
@@ -205,9 +207,9 @@ class BodyMember:
     kind: str = "string"
     form: ValueFormat | None = None
     required: bool = False
-    least: int = 0
-    most: int = 65536
-    most_items: int = 1000
+    minimum: int = 0
+    maximum: int = 65536
+    max_items: int = 1000
     choices: tuple[str, ...] = ()
     documented: ValueFormat | None = None
     """The documented format, as for a parameter."""
@@ -239,20 +241,20 @@ def _checked(member: BodyMember, value: Any) -> Any:
     if not is_right:
         raise malformed(f"the member '{member.name}' of the body must be of type {member.kind}")
     if kind is list:
-        if len(value) > member.most_items:
-            raise malformed(f"{member.name}: {len(value)} are more than {member.most_items}")
+        if len(value) > member.max_items:
+            raise malformed(f"{member.name}: {len(value)} are more than {member.max_items}")
         one = replace(member, kind="string")
         return [_checked(one, each) for each in value]
     if kind is dict and member.members:
         return parsed_body(member.members, value)
-    if kind is int and not member.least <= value <= member.most:
-        raise malformed(f"{member.name}: {value} is not between {member.least} and {member.most}")
+    if kind is int and not member.minimum <= value <= member.maximum:
+        raise malformed(f"{member.name}: {value} is not between {member.minimum} and {member.maximum}")
     if isinstance(value, str):
         if member.choices and value not in member.choices:
             raise malformed(f"{member.name}: '{value[:60]}' is not one of {', '.join(member.choices)}")
-        if len(value) > member.most or (member.form is not None and not member.form.fits(value)):
+        if len(value) > member.maximum or (member.form is not None and not member.form.fits(value)):
             name = member.form.name if member.form is not None else "text"
             raise malformed(
-                f"{member.name}: '{value[:60]}' is not of the form '{name}', at most {member.most} long"
+                f"{member.name}: '{value[:60]}' is not of the form '{name}', at most {member.maximum} long"
             )
     return value

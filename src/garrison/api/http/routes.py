@@ -19,14 +19,14 @@ JSON, OCTETS, XML = "application/json", "application/octet-stream", "application
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Body:
-    """The body that an operation takes. `most_bytes` 0 means the configured limit for uploads."""
+    """The body that an operation takes. `max_bytes` 0 means the configured limit for uploads."""
 
     content_type: str = JSON
     members: tuple[BodyMember, ...] = ()
     required: bool = True
     is_open: bool = False
     is_any_object: bool = False
-    most_bytes: int = 0
+    max_bytes: int = 0
 
 
 @dataclass(frozen=True, slots=True)

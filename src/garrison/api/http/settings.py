@@ -23,9 +23,11 @@ Check = Callable[[Any], str | None]
 """Checks a value: None when it is valid, else a description of valid values."""
 
 
-def _whole(least: int, most: int) -> Check:
+def _whole(minimum: int, maximum: int) -> Check:
     return lambda value: (
-        None if type(value) is int and least <= value <= most else f"a whole number from {least} to {most}"
+        None
+        if type(value) is int and minimum <= value <= maximum
+        else f"a whole number from {minimum} to {maximum}"
     )
 
 

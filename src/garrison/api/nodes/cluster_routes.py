@@ -16,13 +16,13 @@ READ, WRITE = "cluster:read", "cluster:restart"
 KIND = Parameter(
     name="kind", choices=get_args(Kind), is_list=True, default=(), about="only changes of this kind"
 )
-VERSION = Parameter(name="version", least=1, most=10**9 - 1, required=True)
+VERSION = Parameter(name="version", minimum=1, maximum=10**9 - 1, required=True)
 SOME_NODE = Parameter(name="node", form=formats.NAMES, required=True, about="whose file")
 FILE = Parameter(name="file", form=formats.PATH, required=True, about="etc/ossec.conf, or a shared file")
 OUTPUT = Parameter(name="output", form=formats.NAMES, required=True, about="the name of an output")
-MINUTES = Parameter(name="minutes", least=1, most=MAX_MINUTES, default=60, about="how far back")
+MINUTES = Parameter(name="minutes", minimum=1, maximum=MAX_MINUTES, default=60, about="how far back")
 TOLERANCE = Parameter(
-    name="tolerance", least=1, most=100, about="allowed difference between the nodes in percent"
+    name="tolerance", minimum=1, maximum=100, about="allowed difference between the nodes in percent"
 )
 
 
@@ -56,7 +56,7 @@ def cluster_routes() -> list[Route]:
             "security:read_config",
             "journal of changes",
             views.journal,
-            query=[KIND, *listing(most=MAX_KEPT)],
+            query=[KIND, *listing(maximum=MAX_KEPT)],
         ),
         route("GET /x/v1/config/versions", READ, "pushed configuration", views.versions, query=listing()),
         route(

@@ -36,7 +36,7 @@ SOME_DAEMONS = Parameter(name="daemons_list", choices=DAEMONS, is_list=True, def
 LOGS = (
     Parameter(name="tag", form=formats.SYMBOLS),
     Parameter(name="level", choices=log_lines.LEVELS),
-    *listing(most=log_lines.MAX_LIMIT),
+    *listing(maximum=log_lines.MAX_LIMIT),
 )
 UPLOAD = Body(content_type=OCTETS)
 

@@ -20,14 +20,17 @@ from garrison.rehearsal.period import ReplayPeriod
 from garrison.rehearsal.questions import UNKNOWN_JOB, ListJobs, SendRequestPiece, ShowJob, StartJob, pieces_of
 
 JOB = Parameter(name="job", form=formats.form("job", r"[0-9a-f]{16}", 16), required=True)
-PERIOD = (BodyMember(name="since", form=MOMENT, most=40), BodyMember(name="until", form=MOMENT, most=40))
-GROUP = BodyMember(name="group", form=formats.GROUP, most=255)
+PERIOD = (
+    BodyMember(name="since", form=MOMENT, maximum=40),
+    BodyMember(name="until", form=MOMENT, maximum=40),
+)
+GROUP = BodyMember(name="group", form=formats.GROUP, maximum=255)
 REHEARSAL = (
     BodyMember(name="files", kind="object", required=True),
-    BodyMember(name="max_alerts_per_day", kind="integer", most=1 << 48),
+    BodyMember(name="max_alerts_per_day", kind="integer", maximum=1 << 48),
 )
 INDICATORS = BodyMember(
-    name="indicators", kind="strings", required=True, most=1024, most_items=MAX_INDICATORS
+    name="indicators", kind="strings", required=True, maximum=1024, max_items=MAX_INDICATORS
 )
 
 

@@ -130,8 +130,8 @@ def _logtest() -> list[Route]:
     members = (
         BodyMember(name="event", required=True),
         BodyMember(name="log_format", required=True, choices=tuple(LOG_FORMATS.split())),
-        BodyMember(name="location", required=True, most=4096),
-        BodyMember(name="token", form=formats.TOKEN, most=8),
+        BodyMember(name="location", required=True, maximum=4096),
+        BodyMember(name="token", form=formats.TOKEN, maximum=8),
     )
     token = Parameter(name="token", form=formats.ANY, required=True)
     return [

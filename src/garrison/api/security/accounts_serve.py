@@ -48,8 +48,10 @@ thieves of a token."""
 
 def hashing_pool(threads: int) -> ThreadPoolExecutor:
     """Threads for passwords alone, because each takes a core for 50 ms. One core stays free for the event loop."""
-    most = max(1, (os.cpu_count() or 1) - 1)
-    return ThreadPoolExecutor(min(threads, most), thread_name_prefix="password", initializer=_lower_priority)
+    maximum = max(1, (os.cpu_count() or 1) - 1)
+    return ThreadPoolExecutor(
+        min(threads, maximum), thread_name_prefix="password", initializer=_lower_priority
+    )
 
 
 def _lower_priority() -> None:

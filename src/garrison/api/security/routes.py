@@ -29,9 +29,11 @@ def _one(name: str) -> Parameter:
     return Parameter(name=name, form=formats.NUMBERS, required=True)
 
 
-POSITION = Parameter(name="position", least=-(1 << 31), most=1 << 31, about="the place in the order, from 0")
-NAME = BodyMember(name="name", form=formats.ROLE_NAME, most=64)
-NEW_NAME = BodyMember(name="name", form=formats.ROLE_NAME, most=64, required=True)
+POSITION = Parameter(
+    name="position", minimum=-(1 << 31), maximum=1 << 31, about="the place in the order, from 0"
+)
+NAME = BodyMember(name="name", form=formats.ROLE_NAME, maximum=64)
+NEW_NAME = BodyMember(name="name", form=formats.ROLE_NAME, maximum=64, required=True)
 
 
 def security_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
@@ -45,10 +47,12 @@ async def _never(call: Call, api: Api) -> Answer:
 
 
 def _session_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
-    context_body = Body(is_any_object=True, most_bytes=MAX_CONTEXT_BYTES)
+    context_body = Body(is_any_object=True, max_bytes=MAX_CONTEXT_BYTES)
     config_body = Body(
         members=(
-            BodyMember(name="auth_token_exp_timeout", kind="integer", least=MIN_TOKEN_S, most=MAX_TOKEN_S),
+            BodyMember(
+                name="auth_token_exp_timeout", kind="integer", minimum=MIN_TOKEN_S, maximum=MAX_TOKEN_S
+            ),
             BodyMember(name="rbac_mode", choices=("white", "black")),
         )
     )
@@ -104,8 +108,8 @@ def _session_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
 def _thing_routes() -> list[Route]:
     new_user = Body(
         members=(
-            BodyMember(name="username", form=formats.USER_NAME, most=64, required=True),
-            BodyMember(name="password", most=256, required=True),
+            BodyMember(name="username", form=formats.USER_NAME, maximum=64, required=True),
+            BodyMember(name="password", maximum=256, required=True),
         )
     )
     kinds: tuple[Kind, ...] = ("users", "roles", "policies", "rules")
@@ -140,7 +144,7 @@ def _thing_routes() -> list[Route]:
             "another password",
             views.change_user,
             path=[_one("user_id")],
-            body=Body(members=(BodyMember(name="password", most=256),)),
+            body=Body(members=(BodyMember(name="password", maximum=256),)),
         ),
         route(
             "PUT /security/users/{user_id}/run_as",

@@ -40,10 +40,10 @@ class Sealer:
         )
 
 
-def share_of(events: Sequence[bytes], agent: int, agents: int, most: int) -> list[bytes]:
+def share_of(events: Sequence[bytes], agent: int, agents: int, maximum: int) -> list[bytes]:
     """Return the events of one agent, so that all `agents` in turn send every event in order.
 
-    All agents together store at most `most` events, or one each, because encrypted events take memory.
+    All agents together store at most `maximum` events, or one each, because encrypted events take memory.
     """
-    each = max(1, min(most // agents, -(-len(events) // agents)))
+    each = max(1, min(maximum // agents, -(-len(events) // agents)))
     return [events[(agent + place * agents) % len(events)] for place in range(each)]

@@ -57,7 +57,7 @@ class RateStep:
     drained_s: float
     median_s: float
     p99_s: float
-    most_s: float
+    max_s: float
     cpu_s: float
     slowed: int
     wall_s: float
@@ -86,7 +86,7 @@ class RateStep:
             "lost": self.lost,
             "median ms": round(self.median_s * 1000, 2),
             "p99 ms": round(self.p99_s * 1000, 2),
-            "max ms": round(self.most_s * 1000, 2),
+            "max ms": round(self.max_s * 1000, 2),
             "drained s": round(self.drained_s, 2),
             "CPU us/event": round(self.cpu_s / self.events * 1e6, 1) if self.events else 0.0,
             "held": float(self.is_held),
@@ -147,7 +147,7 @@ async def _step(run: BenchmarkRun, rate: float) -> RateStep:
         drained_s=drained_s,
         median_s=latency.percentile(0.5),
         p99_s=latency.percentile(0.99),
-        most_s=latency.most,
+        max_s=latency.maximum,
         cpu_s=cpu_s,
         slowed=last.slowed - first.slowed,
         wall_s=wall_s,

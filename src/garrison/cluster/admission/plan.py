@@ -50,7 +50,7 @@ class NodeCondition:
     """Free space on the disk of `logs/`; None when it is unknown."""
     is_draining: bool = False
     agents: int = 0
-    most_agents: int = 0
+    max_agents: int = 0
     """0 means no limit."""
     engine_away_since: float | None = None
 
@@ -96,10 +96,10 @@ def _disk(condition: NodeCondition, limits: AdmissionLimits, was_closed: bool) -
 
 
 def _full(condition: NodeCondition, was_closed: bool) -> bool:
-    if not condition.most_agents:
+    if not condition.max_agents:
         return False
-    free = condition.most_agents - condition.agents
-    return free < max(1, condition.most_agents // REOPEN_FREE_SHARE) if was_closed else free <= 0
+    free = condition.max_agents - condition.agents
+    return free < max(1, condition.max_agents // REOPEN_FREE_SHARE) if was_closed else free <= 0
 
 
 def _engine(condition: NodeCondition, limits: AdmissionLimits) -> bool:

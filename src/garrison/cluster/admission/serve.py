@@ -34,7 +34,7 @@ class AdmittingServer(Protocol):
 
     def connected(self) -> int: ...
 
-    def most_agents(self) -> int: ...
+    def max_agents(self) -> int: ...
 
 
 class Admission:
@@ -122,7 +122,7 @@ class Admission:
             free_bytes=free_bytes(self._logs),
             is_draining=self.is_draining,
             agents=self._server.connected(),
-            most_agents=self._server.most_agents(),
+            max_agents=self._server.max_agents(),
             engine_away_since=self._engine_away_since,
         )
 

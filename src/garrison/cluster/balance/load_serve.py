@@ -22,14 +22,14 @@ class LoadReport:
         clock: Clock,
         *,
         agents: Callable[[], int],
-        most_agents: Callable[[], int],
+        max_agents: Callable[[], int],
         events: Callable[[], int],
     ) -> None:
-        """`events` counts events since the start of the node. `most_agents` is 0 for a node that serves no agents."""
+        """`events` counts events since the start of the node. `max_agents` is 0 for a node that serves no agents."""
         self._presence = presence
         self._clock = clock
         self._agents = agents
-        self._most_agents = most_agents
+        self._max_agents = max_agents
         self._events = events
         self._rate = Rate()
 
@@ -43,6 +43,6 @@ class LoadReport:
         rate = self._rate.feed(self._events(), self._clock.monotonic(), agents)
         self._presence.change(
             agents=agents,
-            most_agents=self._most_agents(),
+            most_agents=self._max_agents(),
             events_per_s=shown_rate(rate),
         )

@@ -230,9 +230,9 @@ def _advice(path: str, values: Places) -> str:
     """Return the remedy: the nodes to change, and the command that applies it. The minority is reported as wrong; with
     two nodes, both are."""
     counts = Counter(value[0] if value is not None else None for value in values.values())
-    (common, most), *others = counts.most_common()
+    (common, top_count), *others = counts.most_common()
     odd = sorted(node for node, value in values.items() if (value[0] if value else None) != common)
-    who = ", ".join(odd) if most > max(count for _, count in others) else "one node or the other"
+    who = ", ".join(odd) if top_count > max(count for _, count in others) else "one node or the other"
     section = re.split(r"[\[/@]", path, maxsplit=1)[0]
     then = "wazuh-control reload" if section in ("ruleset", "alerts") else "a restart"
     option = path.split("/")[1] if "/" in path else ""

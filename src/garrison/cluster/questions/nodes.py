@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Annotated
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from garrison.cluster.balance.proxy_conf import BalancedNode
 from garrison.cluster.status.report import OutputStatus
@@ -63,7 +63,7 @@ class OwnStatus(Struct, kw_only=True, frozen=True):
     alarms: Sequence[str]
     """The problems that are critical."""
     agents: int
-    most_agents: int
+    max_agents: int = field(name="most_agents")
     waiting: int
     delayed: int
     events: int

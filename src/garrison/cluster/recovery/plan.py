@@ -62,12 +62,18 @@ def is_alarmed(snapshot: Snapshot) -> bool:
 def source_of_agents(snapshots: Iterable[Snapshot]) -> Snapshot | None:
     """Return the best snapshot of the lost agents; None when no agents were lost."""
     kept = [each for each in snapshots if each.agents_alarm]
-    most: dict[str, int] = {}
+    largest: dict[str, int] = {}
     for each in kept:
-        most[each.agents_table] = max(each.agents, most.get(each.agents_table, 0))
+        largest[each.agents_table] = max(each.agents, largest.get(each.agents_table, 0))
     return max(
         kept,
-        key=lambda each: (most[each.agents_table], each.agents_table, each.position, each.agents, each.node),
+        key=lambda each: (
+            largest[each.agents_table],
+            each.agents_table,
+            each.position,
+            each.agents,
+            each.node,
+        ),
         default=None,
     )
 

@@ -225,11 +225,13 @@ def _difference_problems(nodes: Iterable[NodeView]) -> Iterator[Problem]:
                 report.name, f"it runs version {report.version}, most run {usual}", "finish the upgrade"
             )
     rules = Counter(report.rules for report in reports)
-    most = rules.most_common(1)[0][0] if rules else 0
+    usual_rules = rules.most_common(1)[0][0] if rules else 0
     for report in reports:
-        if report.rules != most:
+        if report.rules != usual_rules:
             yield _warning(
-                report.name, f"it uses {report.rules} rules, most nodes use {most}", "see its ossec.log"
+                report.name,
+                f"it uses {report.rules} rules, most nodes use {usual_rules}",
+                "see its ossec.log",
             )
 
 

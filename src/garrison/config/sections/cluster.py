@@ -89,7 +89,7 @@ def _balance(section: Section | None) -> BalanceConfig:
 
 
 def _balance_interval(section: Section, default: int) -> int:
-    interval_s = section.interval("interval", default, least_s=10)
+    interval_s = section.interval("interval", default, min_s=10)
     if interval_s <= MAX_BALANCE_INTERVAL_S:
         return interval_s
     element = section.last("interval")

@@ -159,15 +159,15 @@ def read_rule_test(sections: list[Section]) -> RuleTestConfig:
     return config
 
 
-def _cut(section: Section, name: str, default: int, most: int) -> int:
-    """A number above `most` counts as `most`, with a warning, as in stock managers."""
+def _cut(section: Section, name: str, default: int, maximum: int) -> int:
+    """A number above `maximum` counts as `maximum`, with a warning, as in stock managers."""
     number = section.number(name, default, 1, _MAX_BEFORE_REFUSAL)
     element = section.last(name)
-    if number > most and element is not None:
+    if number > maximum and element is not None:
         section.faults.warn(
-            element.line, f"<{name}> is {number}, but the maximum is {most}", f"{most} is used"
+            element.line, f"<{name}> is {number}, but the maximum is {maximum}", f"{maximum} is used"
         )
-    return min(number, most)
+    return min(number, maximum)
 
 
 def _session_timeout(section: Section, default: int) -> int:

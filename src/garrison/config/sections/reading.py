@@ -157,25 +157,25 @@ class Section:
             return default
         return element.text
 
-    def number(self, name: str, default: T, least: int, most: int) -> int | T:
-        """A whole number from `least` to `most`."""
+    def number(self, name: str, default: T, minimum: int, maximum: int) -> int | T:
+        """A whole number from `minimum` to `maximum`."""
         element = self.last(name)
         if element is None:
             return default
         number = whole(element.text)
-        if number is None or not least <= number <= most:
-            self.wrong(element, f"a whole number from {least} to {most}")
+        if number is None or not minimum <= number <= maximum:
+            self.wrong(element, f"a whole number from {minimum} to {maximum}")
             return default
         return number
 
-    def interval(self, name: str, default: T, least_s: int = 0) -> int | T:
+    def interval(self, name: str, default: T, min_s: int = 0) -> int | T:
         """Seconds: a number with `s`, `m`, `h`, `d`, `w` or nothing behind it."""
         element = self.last(name)
         if element is None:
             return default
         match = _INTERVAL.fullmatch(element.text)
-        if match is None or (seconds := int(match[1]) * _SECONDS[match[2]]) < least_s:
-            minimum = f", at least {least_s} s" if least_s else ""
+        if match is None or (seconds := int(match[1]) * _SECONDS[match[2]]) < min_s:
+            minimum = f", at least {min_s} s" if min_s else ""
             self.wrong(element, f"a time such as 30, 30s, 10m, 1h, 2d or 1w{minimum}")
             return default
         return seconds

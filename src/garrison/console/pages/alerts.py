@@ -153,7 +153,7 @@ def _chart(visit: Visit, wanted: Mapping[str, str | None], counted: PageData) ->
         "until": wanted["until"],
         "counted": counted,
         "bars": bars_of(counted.value) if counted.value else None,
-        "most_rules": [
+        "top_rules": [
             {
                 **each,
                 "name": each["description"],
@@ -162,7 +162,7 @@ def _chart(visit: Visit, wanted: Mapping[str, str | None], counted: PageData) ->
             }
             for each in tops["rules"]
         ],
-        "most_agents": [
+        "top_agents": [
             {**each, "name": each["name"] or each["id"], "band": "", "link": link(agent=each["id"])}
             for each in tops["agents"]
         ],

@@ -47,18 +47,18 @@ def routes() -> list[PageRoute]:
 async def rules(visit: Visit) -> Page:
     """Show matching rules."""
     query = visit.query
-    least = query.whole("level", 0, MAX_LEVEL)
+    minimum = query.whole("level", 0, MAX_LEVEL)
     found = await visit.try_get(
         "/rules",
         search=query["search"],
-        level=f"{least}-{MAX_LEVEL}" if least else None,
+        level=f"{minimum}-{MAX_LEVEL}" if minimum else None,
         group=query["group"],
         filename=query["file"],
         relative_dirname="etc/rules" if query["own"] else None,
         **_part_of_list(visit),
     )
     return Page(
-        "rules/list.html", {**_shown(visit, found.value), "found": found, "levels": LEVELS, "least": least}
+        "rules/list.html", {**_shown(visit, found.value), "found": found, "levels": LEVELS, "least": minimum}
     )
 
 

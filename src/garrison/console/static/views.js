@@ -2,7 +2,7 @@
 "use strict";
 
 for (const box of document.querySelectorAll("[data-views]")) {
-  const MOST = 20;
+  const MAX_VIEWS = 20;
   const place = `views:${location.pathname}`;
   const { filter } = box.dataset; // the query string of what is shown now
   const list = box.querySelector("ul");
@@ -12,7 +12,7 @@ for (const box of document.querySelectorAll("[data-views]")) {
   function kept() {
     try {
       const found = JSON.parse(localStorage.getItem(place)) ?? [];
-      return found.filter((each) => typeof each.name === "string" && typeof each.filter === "string").slice(0, MOST);
+      return found.filter((each) => typeof each.name === "string" && typeof each.filter === "string").slice(0, MAX_VIEWS);
     } catch {
       return []; // somebody else wrote there, or the browser keeps nothing
     }
@@ -37,14 +37,14 @@ for (const box of document.querySelectorAll("[data-views]")) {
       return row;
     }));
     box.querySelector("[data-none]").hidden = views.length > 0;
-    box.querySelector("[data-full]").hidden = views.length < MOST;
+    box.querySelector("[data-full]").hidden = views.length < MAX_VIEWS;
   }
 
   form.addEventListener("submit", (event) => {
     event.preventDefault();
     const name = form.elements.name.value.trim();
     const others = kept().filter((each) => each.name !== name);
-    if (!name || others.length >= MOST) return;
+    if (!name || others.length >= MAX_VIEWS) return;
     keep([...others, { name, filter }].sort((one, other) => one.name.localeCompare(other.name)));
     form.reset();
   });

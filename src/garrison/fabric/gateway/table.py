@@ -25,13 +25,13 @@ class GatewayTable:
     """The present entries and the last changes. `epoch` distinguishes the tables of two gateways, or of two
     processes."""
 
-    def __init__(self, epoch: str, most_remembered: int = MAX_REMEMBERED) -> None:
+    def __init__(self, epoch: str, max_remembered: int = MAX_REMEMBERED) -> None:
         self.epoch = epoch
         self.position = 0
         """The number of all changes."""
         self._entries: dict[str, BucketEntry] = {}
         self._keys: list[str] = []
-        self._changes: deque[BucketEntry | Removed] = deque(maxlen=most_remembered)
+        self._changes: deque[BucketEntry | Removed] = deque(maxlen=max_remembered)
 
     def take(self, change: BucketEntry | Removed) -> None:
         """Applies a change of the bucket. A repeated entry is no change."""
@@ -49,19 +49,19 @@ class GatewayTable:
         self._changes.append(change)
         self.position += 1
 
-    def page(self, after: str, most_bytes: int) -> tuple[list[BucketEntry], bool]:
-        """Entries whose keys follow `after`, about `most_bytes` of them; True when there are more."""
+    def page(self, after: str, max_bytes: int) -> tuple[list[BucketEntry], bool]:
+        """Entries whose keys follow `after`, about `max_bytes` of them; True when there are more."""
         place = bisect_right(self._keys, after) if after else 0
         found, size = [], 0
-        while place < len(self._keys) and size < most_bytes:
+        while place < len(self._keys) and size < max_bytes:
             entry = self._entries[self._keys[place]]
             found.append(entry)
             size += len(entry.key) + len(entry.value) + 50
             place += 1
         return found, place < len(self._keys)
 
-    def since(self, position: int, most_bytes: int) -> list[BucketEntry | Removed] | None:
-        """The changes after `position`, about `most_bytes` of them; None when they are forgotten."""
+    def since(self, position: int, max_bytes: int) -> list[BucketEntry | Removed] | None:
+        """The changes after `position`, about `max_bytes` of them; None when they are forgotten."""
         first = self.position - len(self._changes)
         if not first <= position <= self.position:
             return None
@@ -70,6 +70,6 @@ class GatewayTable:
         for change in islice(self._changes, position - first, None):
             found.append(change)
             size += len(change.key) + 50 + (len(change.value) if isinstance(change, BucketEntry) else 0)
-            if size >= most_bytes:
+            if size >= max_bytes:
                 break
         return found

@@ -31,13 +31,13 @@ class AdmissionQueue(SourceQueue[P]):
     """Connections that wait for admission. With `per_s` 0 each is admitted at once."""
 
     def __init__(
-        self, per_s: float, most_unfinished: int = MAX_UNFINISHED, most_in_line: int = MAX_IN_LINE
+        self, per_s: float, max_unfinished: int = MAX_UNFINISHED, max_in_line: int = MAX_IN_LINE
     ) -> None:
         super().__init__()
         self._is_open = per_s <= 0
         self._tokens = RateLimit(burst=per_s * BURST_S, per_s=per_s)
-        self._most_unfinished = most_unfinished
-        self._most_in_line = most_in_line
+        self._max_unfinished = max_unfinished
+        self._max_in_line = max_in_line
         self.delayed = 0
         """Number of connections that had to wait since the start."""
 
@@ -45,7 +45,7 @@ class AdmissionQueue(SourceQueue[P]):
         """True when `peer` is admitted at once; otherwise it waits until `due` returns it."""
         if self._is_open:
             return True
-        if not len(self) and unfinished < self._most_unfinished and self._tokens.allows("", now):
+        if not len(self) and unfinished < self._max_unfinished and self._tokens.allows("", now):
             return True
         if peer not in self:
             self._append(peer, source, now)
@@ -55,7 +55,7 @@ class AdmissionQueue(SourceQueue[P]):
     def due(self, now: float, unfinished: int) -> list[P]:
         """Removes and returns the connections that are admitted now."""
         found: list[P] = []
-        while len(self) and unfinished + len(found) < self._most_unfinished and self._tokens.allows("", now):
+        while len(self) and unfinished + len(found) < self._max_unfinished and self._tokens.allows("", now):
             found.append(self._pop_next())
         return found
 
@@ -64,7 +64,7 @@ class AdmissionQueue(SourceQueue[P]):
 
         Call it after `enter`.
         """
-        if len(self) <= self._most_in_line:
+        if len(self) <= self._max_in_line:
             return None
         return self._pop(next(reversed(self._largest_group())))
 

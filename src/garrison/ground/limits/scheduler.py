@@ -29,9 +29,9 @@ P = TypeVar("P")
 class FairScheduler(Generic[P]):
     """The current turn, and the peers that wait for the next one."""
 
-    def __init__(self, most: int = MAX_EVENTS, most_waiting: int = MAX_WAITING) -> None:
-        self._most = most
-        self._most_waiting = most_waiting
+    def __init__(self, maximum: int = MAX_EVENTS, max_waiting: int = MAX_WAITING) -> None:
+        self._maximum = maximum
+        self._max_waiting = max_waiting
         self._spent = 0
         self._turns = 0
         self._waiting: OrderedDict[P, None] = OrderedDict()
@@ -46,7 +46,7 @@ class FairScheduler(Generic[P]):
     @property
     def is_spent(self) -> bool:
         """True when new data has to wait."""
-        return self._spent >= self._most and len(self._waiting) < self._most_waiting
+        return self._spent >= self._maximum and len(self._waiting) < self._max_waiting
 
     def spend(self, events: int) -> None:
         """Counts processed events."""
@@ -62,7 +62,7 @@ class FairScheduler(Generic[P]):
 
     def next(self) -> P | None:
         """Removes and returns the next peer; None when the turn is spent or every peer was served."""
-        if self._spent >= self._most or not self._turns or not self._waiting:
+        if self._spent >= self._maximum or not self._turns or not self._waiting:
             return None
         self._turns -= 1
         self._spent += MIN_TURN

@@ -11,7 +11,7 @@ import socket
 from collections.abc import Callable
 from dataclasses import replace
 
-from garrison.channel.listen_server import most_agents, most_connections, open_socket
+from garrison.channel.listen_server import max_agents, max_connections, open_socket
 from garrison.channel.ports import AgentServerDependencies
 from garrison.channel.request_client import CANNOT_SEND
 from garrison.cluster.questions.nodes import ProcessStatus
@@ -57,7 +57,7 @@ class AcceptorPool:
         self._remote = remote
         share = -(-options.garrison_admit_per_s // count)
         self._options = options
-        self._acceptor_options = replace(options, garrison_admit_per_s=share, garrison_most_agents=0)
+        self._acceptor_options = replace(options, garrison_admit_per_s=share, garrison_max_agents=0)
         self._deps = deps
         self._home = home
         self._shut: dict[str, bool] = {}
@@ -71,7 +71,7 @@ class AcceptorPool:
             deps,
             self._acceptors,
             self._claims,
-            self.most_agents,
+            self.max_agents,
             has_counters=bool(options.remoted_verify_msg_id),
         )
         for acceptor in self._acceptors:
@@ -112,7 +112,7 @@ class AcceptorPool:
                 word in self._remote.protocols
             ):  # acceptors share their port, and would not notice another program there
                 open_socket(self._remote, self._options, kind).close()
-        log.info("Up to %d agents, in %d processes.", self.most_agents(), len(self._acceptors))
+        log.info("Up to %d agents, in %d processes.", self.max_agents(), len(self._acceptors))
 
         async def send_bundles() -> None:
             self._send_to_all(*self._answers.changed_bundles())
@@ -179,7 +179,7 @@ class AcceptorPool:
                     self._answers.note_pair(identity, pair)
                 figures = acceptor.figures
                 acceptor.figures = AcceptorFigures(
-                    figures.most_agents, figures.waiting, figures.delayed, departing, offered, figures.dropped
+                    figures.max_agents, figures.waiting, figures.delayed, departing, offered, figures.dropped
                 )
             case messages.AgentStarted(identity=identity, session=session, version=version):
                 statuses.record_startup(identity, session, version)
@@ -211,10 +211,10 @@ class AcceptorPool:
     def connected_ids(self) -> list[str]:
         return self._claims.ids()
 
-    def most_agents(self) -> int:
-        reported = sum(each.figures.most_agents for each in self._acceptors)
-        by_files = reported or len(self._acceptors) * most_agents(most_connections())
-        return min(self._options.garrison_most_agents or by_files, by_files)
+    def max_agents(self) -> int:
+        reported = sum(each.figures.max_agents for each in self._acceptors)
+        by_files = reported or len(self._acceptors) * max_agents(max_connections())
+        return min(self._options.garrison_max_agents or by_files, by_files)
 
     def waiting(self) -> int:
         return sum(each.figures.waiting for each in self._acceptors)

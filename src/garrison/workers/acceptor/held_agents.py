@@ -18,8 +18,8 @@ DEFAULT_GROUPS = ("default",)
 class HeldAgents:
     """Agents by id, as the hub sent them last."""
 
-    def __init__(self, most_looked_up: int = MAX_LOOKED_UP) -> None:
-        self._most_looked_up = most_looked_up
+    def __init__(self, max_looked_up: int = MAX_LOOKED_UP) -> None:
+        self._max_looked_up = max_looked_up
         self._held: dict[str, Agent] = {}
         self._looked_up: OrderedDict[str, Agent] = OrderedDict()
         self._sums: dict[tuple[str, ...], str | None] = {}
@@ -39,7 +39,7 @@ class HeldAgents:
             return
         self._looked_up[agent.id] = agent
         self._looked_up.move_to_end(agent.id)
-        if len(self._looked_up) > self._most_looked_up:
+        if len(self._looked_up) > self._max_looked_up:
             self._looked_up.popitem(last=False)
 
     def hold(self, agent: Agent) -> None:

@@ -129,7 +129,7 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
             self.link.send(ChildReady(is_open))
         self.link.send(
             AcceptorFigures(
-                most_agents=server.most_agents(),
+                max_agents=server.max_agents(),
                 waiting=server.waiting(),
                 delayed=server.delayed(),
                 departing=server.departing(),

@@ -61,7 +61,7 @@ class AnalyzerClient:
         self._task_set = TaskSet("analyzer")
         self._earlier_counts = AlertCounts()
         self._was_open = False
-        self._least_level: int | None = None
+        self._min_level: int | None = None
         self.events = AnalyzerEvents(clock, counts)
         self.ruleset = AnalyzerRuleset(config, lambda: self._child.link, lambda: self.events.figures)
         self.opened = self.events.is_open
@@ -125,7 +125,7 @@ class AnalyzerClient:
     async def _open(self) -> None:
         """Sends the facts about agents that alerts contain, then the events."""
         link = self._child.link
-        self.turn(self._least_level)
+        self.turn(self._min_level)
         for place, status in enumerate(self._board.all()):
             if link is None:
                 return
@@ -160,10 +160,10 @@ class AnalyzerClient:
         if agent.removed:
             self._child.send(messages.AgentRemoved(agent.id))
 
-    def turn(self, least_level: int | None) -> None:
+    def turn(self, min_level: int | None) -> None:
         """As of `AlertTap`."""
-        self._least_level = least_level
-        self._child.send(messages.WatchAlerts(least_level))
+        self._min_level = min_level
+        self._child.send(messages.WatchAlerts(min_level))
 
     # -- see `AlertSink`
 

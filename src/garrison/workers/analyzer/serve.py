@@ -63,7 +63,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
         self._orders: RuleOrders
         self._pipeline: EventPipeline | None = None
         self._tap: AlertTap | None = None
-        self._least_level: int | None = None
+        self._min_level: int | None = None
         self._is_ready = asyncio.Event()
         self._written = 0
         self._counts: EventCounts
@@ -94,7 +94,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
         ruleset_reloader.swap = pipeline.swap
         self._pipeline = pipeline
         tap = self._tap = AlertTap(pipeline, self._clock, self._hand_on)
-        tap.turn(self._least_level)
+        tap.turn(self._min_level)
         self._is_ready.set()
         freeze()
         stop_outputs = Stop()
@@ -194,10 +194,10 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
                 self._agents[identity] = (address, labels)
             case messages.AgentRemoved(identity=identity):
                 self._agents.pop(identity, None)
-            case messages.WatchAlerts(least_level=least_level):
-                self._least_level = least_level
+            case messages.WatchAlerts(min_level=min_level):
+                self._min_level = min_level
                 if self._tap is not None:
-                    self._tap.turn(least_level)
+                    self._tap.turn(min_level)
             case messages.TakeAllEvents():
                 if self._pipeline is not None:
                     self._outputs.accept_remaining()
