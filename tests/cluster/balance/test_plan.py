@@ -39,7 +39,9 @@ from garrison.fabric.identity.node_info import NodeInfo
 
 
 def loaded(name: str, agents: int, events_per_s: float = 0.0, room: int = 1 << 30) -> NodeInfo:
-    return NodeInfo(name=name, address="", agents=agents, events_per_s=events_per_s, most_agents=agents + room)
+    return NodeInfo(
+        name=name, address="", agents=agents, events_per_s=events_per_s, most_agents=agents + room
+    )
 
 
 def nodes_of(*agents: int) -> list[NodeInfo]:
