@@ -1,1 +1,1 @@
-"""Certificates from the cluster's key, and identities issued to restricted nodes."""
+"""The description of a node, certificates from the cluster's key, and identities issued to restricted nodes."""
