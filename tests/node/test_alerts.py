@@ -126,6 +126,13 @@ def test_a_rule_is_rehearsed_on_the_events_of_all_nodes(three: tuple[Cluster, di
     assert (shown.returncode, status["state"], status["over_limit"]) == (1, "done", [RULE_ID]), status
     assert sum(status["result"]["rules"][0]["after"]) == 3
 
+    samples = nodes["m1"].home / "samples.log"
+    samples.write_text("Dec 10 06:55:46 gate sshd[7]: Invalid user ana from 192.0.2.1")
+    made = nodes.garrison(
+        "m1", "rules", "new", "guess", str(samples), "--out", str(samples.with_name("guess"))
+    )
+    assert "guess: Invalid user" in made.stdout.partition("All samples pass")[2], made
+
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)

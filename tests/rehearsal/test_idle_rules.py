@@ -17,6 +17,11 @@ JSON = b'<decoder name="any"><prematch>^{</prematch><plugin_decoder>JSON_Decoder
     ("rules", "expected"),
     [
         (ROOT_RULE, []),
+        (
+            rule(100, '<if_sid>11</if_sid><alias name="url">srcip</alias>', 0, 'noalert="1"')
+            + rule(101, "<if_sid>100</if_sid><url>/</url>"),
+            [],
+        ),
         (ROOT_RULE + CHILD, [("parent", 100, "", (101,))]),
         (ROOT_RULE + rule(101, "<if_sid>100, 11</if_sid>"), []),
         (

@@ -165,7 +165,7 @@ class Event:
         self.refusal = None
 
     def copy(self) -> Event:
-        """Return an equal event. Both share their dynamic fields, which only decoders change."""
+        """Return an equal event. It has its own fields, because `<alias>` and `<throttle>` add some."""
         copy = Event(
             at=self.at,
             queue=self.queue,
@@ -181,8 +181,8 @@ class Event:
             decoder=self.decoder,
             category=self.category,
             static=self.static.copy(),
-            dynamic=self.dynamic,
-            by_name=self.by_name,
+            dynamic=self.dynamic.copy(),
+            by_name=self.by_name.copy(),
             mark=self.mark,
             extra=self.extra,
             forwarded=self.forwarded,

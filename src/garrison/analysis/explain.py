@@ -46,7 +46,7 @@ def explain_rule(verdict: Verdict, trace: Trace, rule_id: int) -> list[str]:
     if tries[-1].refusal is None:
         return [
             *lines,
-            f"Rule {rule_id} matches too, but a rule below it answers, or its <ignore> time is running.",
+            f"Rule {rule_id} matches too, but a rule below it answers, or its <ignore> or <throttle> time is running.",
         ]
     return [*lines, f"Rule {rule_id} does not match:", _refused_line(tries[-1])]
 

@@ -363,7 +363,7 @@ class Decoded:
         self.is_cut_short = False
 
     def copy(self) -> Decoded:
-        """Return a copy for a second analyzer, because rules mark events and fill their static fields."""
+        """Return a copy for a second analyzer, because rules mark events and add fields."""
         copy = Decoded(self.event.copy(), self.node, self.hits)
         copy.is_cut_short = self.is_cut_short
         return copy

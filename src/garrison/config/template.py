@@ -300,10 +300,13 @@ _JOURNAL = f"""\
 
 
 def _localfile(log: str) -> str:
+    log_format, meaning = "syslog", "each line is an event"
+    if log.endswith("/audit/audit.log"):
+        log_format, meaning = "audit", "the records of one event are joined"
     return f"""\
   <localfile>
-    <!-- syslog: each line is an event -->
-    <log_format>syslog</log_format>
+    <!-- {log_format}: {meaning} -->
+    <log_format>{log_format}</log_format>
     <!-- the file that is followed -->
     <location>{escape(log)}</location>
   </localfile>

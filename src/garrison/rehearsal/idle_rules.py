@@ -56,13 +56,15 @@ def rule_positions(program: Program) -> tuple[RulePosition, ...]:
     for path in rule_paths(program.roots):
         rule = path[-1]
         decoder = next((each.decoded_as for each in reversed(path) if each.decoded_as), None)
+        has_alias = any(each.aliases for each in path[:-1])  # an alias above may give any field
+        given = None if has_alias else fields.get(decoder or path[0].category, frozenset())
         position = RulePosition(
             path=tuple(each.info.id for each in path),
             description=printable(rule.info.description),
             can_alert=rule.info.is_logged and rule.info.level > 0 and not rule.is_silent,
             is_silent=rule.is_silent,
             decoder=printable(rule.decoded_as or b""),
-            missing_field=_missing_field(rule, fields.get(decoder or path[0].category, frozenset())),
+            missing_field=_missing_field(rule, given),
         )
         positions.append(position)
     return tuple(positions)

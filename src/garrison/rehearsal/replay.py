@@ -66,6 +66,7 @@ class RulesetReplay:
             spans += [
                 max(rule.ignore_s, rule.search.timeframe_s if rule.search else 0) for rule in program.rules
             ]
+            spans += [rule.throttle.timeframe_s for rule in program.rules if rule.throttle]
             spans += [logic.timespan_s for logic in program.sigma.correlations.values()]
         return min(MAX_WARM_UP_S, max(spans, default=0))
 

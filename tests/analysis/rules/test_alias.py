@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from garrison.analysis.event import Arrival
 from garrison.analysis.rules.alias import bare_address
 from tests.analysis.lab import Lab, child, told
 
@@ -39,3 +40,12 @@ def test_only_an_address_becomes_an_address(text: bytes, address: bytes | None) 
 def test_a_wrong_alias_is_an_error(text: str) -> None:
     (fault,) = told(child(101, text))
     assert "my.xml:1" in fault and "<alias>" in fault
+
+
+def test_an_alias_does_not_reach_the_copy_of_an_event() -> None:
+    analyzer = Lab(child(101, '<alias name="b">a</alias>')).analyzer
+    decoded = analyzer.decode(Arrival("1", b"x", b'Dec 10 10:00:00 host tst: {"a":"1"}', 0.0))
+    assert decoded is not None
+    copy = decoded.copy()
+    assert analyzer.apply_rules(decoded).event.by_name[b"b"] == b"1"
+    assert copy.event.dynamic == list(copy.event.by_name.items()) == [(b"a", b"1")]

@@ -14,7 +14,7 @@
     <match>authentication failure; </match>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <regex type="pcre2" negate="yes">^PAM \d</regex>
-    <description>PAM: an authentication for $(program_name) failed (user "$(dstuser)", address "$(srcip)").</description>
+    <description>PAM: an authentication for $(program_name) failed.</description>
     <mitre>
       <id>T1110.001</id>
     </mitre>

@@ -176,7 +176,7 @@
   <rule id="200732" level="8">
     <if_sid>200731</if_sid>
     <user>^root$</user>
-    <description>cron: the crontab of root was changed.</description>
+    <description>cron: root changed the crontab of $(command).</description>
     <mitre>
       <id>T1053.003</id>
     </mitre>

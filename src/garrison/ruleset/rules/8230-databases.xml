@@ -91,6 +91,7 @@
     <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
+  <!-- PostgreSQL logs the whole statement. The alert therefore contains a password if the statement does. -->
   <rule id="202408" level="5">
     <if_sid>202399, 202400</if_sid>
     <field name="message" type="pcre2">(?i)^(?:statement|execute \S+): \s*(?:(?:create|alter|drop)\s+(?:role|user|group)|grant|revoke)\s</field>
