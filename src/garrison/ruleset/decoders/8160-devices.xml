@@ -29,13 +29,23 @@
 <!-- FortiGate:  date=2026-11-25 time=10:00:00 devname="gate" logid="0100032002" type="event" ... -->
 <decoder name="fortigate">
   <prematch type="pcre2">^(?:date|logver|devname|time|eventtime)=.{0,400}?\blogid="?\d</prematch>
-  <plugin_decoder>KeyValue_Decoder</plugin_decoder>
 </decoder>
 
 <decoder name="fortigate">
   <program_name type="pcre2">^</program_name>
   <prematch type="pcre2">^(?:date|logver|devname|time|eventtime)=.{0,400}?\blogid="?\d</prematch>
+</decoder>
+
+<!-- Changes of the configuration name the address only in `ui`. The pattern skips quoted values. -->
+<decoder name="our-fortigate-fields">
+  <parent>fortigate</parent>
   <plugin_decoder>KeyValue_Decoder</plugin_decoder>
+</decoder>
+
+<decoder name="our-fortigate-fields">
+  <parent>fortigate</parent>
+  <regex type="pcre2">^(?:[^"]*"[^"\\]*(?:\\.[^"\\]*)*")*?[^"]*? ui="?\w+\(([0-9a-fA-F.:]*[0-9a-fA-F])\)</regex>
+  <order>ui_address</order>
 </decoder>
 
 <!-- PAN-OS: values separated by commas, in the order of the "Syslog Field Descriptions". -->
@@ -150,7 +160,7 @@
 
 <decoder name="our-cisco-firewall-line">
   <parent>cisco-firewall</parent>
-  <regex type="pcre2">(?:\b(?:src|from|for|IP|address:)|denied \w+|permitted \w+) (?:= |\x3c)?(?:[\w-]+[:/])??(\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}:[0-9a-f]{0,4}:[0-9a-f:]+)(?:[/(](\d+))?</regex>
+  <regex type="pcre2">(?:\b(?:src|from|for|IP|laddr|address:|packet:)|denied \w+|permitted \w+) (?:= |\x3c)?(?:[\w-]+[:/])??(\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}:[0-9a-f]{0,4}:[0-9a-f:]+)(?:[/(](\d+))?</regex>
   <order>srcip, srcport</order>
 </decoder>
 

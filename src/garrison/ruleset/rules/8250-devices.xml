@@ -7,7 +7,7 @@
 <group name="device,fortigate,">
   <rule id="204000" level="1" accuracy="0" noalert="1">
     <decoded_as>fortigate</decoded_as>
-    <alias name="srcip">remip</alias>
+    <alias name="srcip">remip, ui_address</alias>
     <alias name="protocol">proto</alias>
     <alias name="signature">attack, virus</alias>
     <description>FortiGate: all events.</description>
@@ -23,7 +23,8 @@
 
   <rule id="204002" level="5">
     <if_sid>204000</if_sid>
-    <field name="logid" type="pcre2">(?:32002|39426|43009)$</field>
+    <action type="osmatch">^login$|^authentication$</action>
+    <status>^failed$|^failure$</status>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>FortiGate: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
@@ -93,6 +94,15 @@
     <throttle timeframe="3600">logid</throttle>
     <description>FortiGate: $(logdesc).</description>
     <group>service_availability,</group>
+  </rule>
+
+  <rule id="204011" level="5">
+    <if_sid>204000</if_sid>
+    <action type="osmatch">^ssl-login-fail$</action>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>FortiGate: VPN login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
   </rule>
 </group>
 
@@ -262,7 +272,7 @@
 
   <rule id="204061" level="4">
     <if_sid>204060</if_sid>
-    <id type="pcre2">^(?:1060(?:0[1267]|1[0468]|2[13])|10610[023]|31300[18]|710003)$</id>
+    <id type="pcre2">^(?:1060(?:0[1267]|1[0468]|2[13])|10610[023]|31300[1489]|401004|710003)$</id>
     <field name="message" type="pcre2" negate="yes">^access-list \S+ (?:permitted|est-allowed) </field>
     <throttle timeframe="3600" series="scan">srcip</throttle>
     <description>Cisco firewall: a connection from $(srcip) to $(dstip) was denied.</description>
