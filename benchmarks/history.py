@@ -39,6 +39,7 @@ FORMER = "564a2c3"
 """A commit whose search reads the JSON files."""
 FIRST_DAY, BEGIN = date(2026, 11, 2), 1793577600
 EVENTS_A_DAY, BATCH = 3_000_000, 200
+JOB_EVENTS = 100_000
 SEARCHES = {
     "address": ("all alerts of one address, 7 days", "0.3 s"),
     "word": ("newest 50 of a rare word, 1 day", "0.4 s"),
@@ -120,8 +121,43 @@ def _former(folder: Path, logs: Path) -> dict[str, Any]:
     return _probe(sys.executable, "former", logs, folder / "src")
 
 
+def job_rows(logs: Path, reference: Path, events: float) -> list[list[str]]:
+    """Return the rows of jobs over the first JOB_EVENTS; after `make compiled`, also with native code."""
+    until = BEGIN + DAY_S * min(1, JOB_EVENTS / events)
+    command = [
+        sys.executable,
+        "-m",
+        "benchmarks.rehearsal",
+        logs,
+        reference.resolve(),
+        str(BEGIN),
+        str(until),
+    ]
+    rows = []
+    for source in filter(Path.is_dir, (ROOT / "src", ROOT / "build/compiled")):
+        run = json.loads(
+            subprocess.check_output(command, cwd=ROOT, env={**os.environ, "PYTHONPATH": str(source)})
+        )
+        goal = "20,000" if run["form"] == "plain" else "35,000"
+        rows += [
+            [f"rehearsal, events a second, {run['form']}", f"{run['rehearsal']['rate']:,.0f}", goal],
+            ["  its start and its memory", f"{run['rehearsal']['start_s']:.1f} s, {run['mb']} MB", "-"],
+            *(
+                [f"  one analysis alone: {name}", f"{cost:.0f} µs", "-"]
+                for name, cost in run["stages"].items()
+            ),
+            ["  hunt for 10,000 indicators, events a second", f"{run['hunt']['rate']:,.0f}", "-"],
+            ["  check for silence, CPU", f"{run['quiet']['all_s']:.1f} s", "-"],
+        ]
+    return [[what, "-", now, "-", goal] for what, now, goal in rows]
+
+
 def result_table(
-    costs: dict[str, float], former: dict[str, Any], present: dict[str, Any], chdb: dict[str, Any]
+    costs: dict[str, float],
+    former: dict[str, Any],
+    present: dict[str, Any],
+    chdb: dict[str, Any],
+    jobs: list[list[str]],
 ) -> str:
     """Return the table; the goals hold for scale 1."""
     rows = []
@@ -147,7 +183,7 @@ def result_table(
         ["  of that in the analyzer", "0", f"{spool_us:.1f} µs", "-", "-"],
         ["memory of the sealer at its peak", "-", f"{costs['seal_mb']} MB", "-", "-"],
     ]
-    return table([f"{costs['count']:,} events a day", FORMER, "now", "chdb", "goal at scale 1"], rows)
+    return table([f"{costs['count']:,} events a day", FORMER, "now", "chdb", "goal at scale 1"], rows + jobs)
 
 
 def main() -> None:
@@ -170,7 +206,9 @@ def main() -> None:
             )
         present = _probe(sys.executable, "present", logs, ROOT / "src")
         chdb = _probe(options.chdb, "chdb", logs, ROOT / "src") if options.chdb else {}
-        print(result_table(json.loads(saved.read_text()), _former(Path(scratch), logs), present, chdb))
+        costs = json.loads(saved.read_text())
+        jobs = job_rows(logs, options.reference, costs["count"])
+        print(result_table(costs, _former(Path(scratch), logs), present, chdb, jobs))
 
 
 if __name__ == "__main__":

@@ -81,7 +81,6 @@ REVIEWED = {
     "cli/agent_auth.py": "parse*2",
     "cli/agent_control.py": "__init__*2",
     "cluster/control/client.py": "_shown",
-    "api/backend/serve.py": "_read_with",
     "node/parts.py": "__get__ build_all*2",
     "node/config_load.py": "_changed*2 unapplied*2",
     "cluster/settings/commands.py": "_check*2",

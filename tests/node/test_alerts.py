@@ -114,7 +114,7 @@ def test_a_rule_is_rehearsed_on_the_events_of_all_nodes(three: tuple[Cluster, di
     for port in ports.values():
         log_in_badly(port, "moved")
     nodes.wait(
-        lambda: len(api.get("/x/v1/alerts", text="user moved")["data"]["affected_items"]) == 3,
+        lambda: len(api.get("/x/v1/events", text="user moved")["data"]["affected_items"]) == 3,
         200,
         "the events",
     )

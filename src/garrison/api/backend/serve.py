@@ -10,13 +10,13 @@ import sys
 import threading
 from collections import deque
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
-from typing import Any, Protocol
+from typing import Protocol
 
 from garrison.agent.load import detect_uname
 from garrison.alerts.tally import AlertCounts
-from garrison.analysis.source import Source, SourceFile
+from garrison.analysis.source import Source, with_files
 from garrison.api.agents.index import MAX_UPDATED, AgentIndex, agent_index_of, updated_index
 from garrison.api.agents.items import AgentRow, manager_row
 from garrison.api.backend.answers_serve import answer_node
@@ -231,16 +231,7 @@ class ApiPart:
 
     def _read_with(self, path: str, content: bytes | None) -> Source:
         """The ruleset's source with this content of one file."""
-        source = self._deps.read_ruleset()
-        kind = path.split("/")[1] if path.count("/") else ""
-        if kind not in ("rules", "decoders"):
-            return source
-        files = [file for file in getattr(source, kind) if file.path != path]
-        if content is not None:
-            files.append(SourceFile(path=path, text=content))
-        files.sort(key=lambda file: file.path.rsplit("/", 1)[-1].encode("utf-8", "surrogateescape"))
-        changed: dict[str, Any] = {kind: tuple(files)}
-        return replace(source, **changed)
+        return with_files(self._deps.read_ruleset(), {path: content})
 
 
 def _show_first_passwords(passwords: dict[str, str]) -> None:

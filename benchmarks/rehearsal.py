@@ -1,0 +1,119 @@
+"""The rows of `make bench-history` about jobs: `python -m benchmarks.rehearsal LOGS REFERENCE SINCE UNTIL`.
+
+Each job reads sealed events as in a node, with the full reference ruleset. The output is JSON. Rates are events for each
+CPU second after the job's first batch; the time until then is its start.
+"""
+
+from __future__ import annotations
+
+import json
+import random
+import resource
+import sys
+import time
+from collections import Counter
+from pathlib import Path
+
+from benchmarks.history_data import ADDRESS
+from garrison.analysis.compile import compile_program
+from garrison.analysis.load import load_folder
+from garrison.analysis.run import Analyzer, build_form, decoding_order
+from garrison.analysis.source import Source
+from garrison.ground.garbage import collect_rarely
+from garrison.history.reader_load import HistoryReader
+from garrison.rehearsal.orders import (
+    HuntTask,
+    JobHeader,
+    JobOrder,
+    JobTask,
+    ProcessOrder,
+    QuietTask,
+    RehearsalTask,
+    describe_task,
+)
+from garrison.rehearsal.period import ReplayPeriod
+from garrison.rehearsal.process_serve import HistoryJob
+
+RULE = b"""<group name="local,"><rule id="109000" level="12" frequency="3" timeframe="600">
+<if_matched_sid>5710</if_matched_sid><same_srcip/><global_frequency/>
+<description>Three unknown users.</description></rule></group>"""
+INDICATORS = 10_000
+
+
+def run_job(
+    task: JobTask, logs: Path, ruleset: Source, period: ReplayPeriod, expected: bytes
+) -> dict[str, float]:
+    """Return the costs of a job, whose report must contain `expected`."""
+    kind, about = describe_task(task)
+    header = JobHeader(
+        id="0" * 16,
+        kind=kind,
+        about=about,
+        period=period,
+        group="",
+        max_alerts_per_day=None,
+        started_at=0,
+        started_by="",
+        nodes=(),
+    )
+    order = ProcessOrder(
+        order=JobOrder(header=header, task=task, agents=None),
+        ruleset=ruleset,
+        logs=str(logs),
+        host_name="manager",
+        memory_size=8192,
+    )
+    marks, began = [], time.process_time()
+    last, report = HistoryJob(
+        order, lambda progress: marks.append((time.process_time(), progress.events))
+    ).run()
+    assert last.state == "done" and not last.has_gaps and expected in report, last
+    (started, skipped), ended = marks[0], time.process_time()
+    return {
+        "events": last.events,
+        "all_s": ended - began,
+        "start_s": started - began,
+        "rate": (last.events - skipped) / (ended - started),
+    }
+
+
+def stages(logs: Path, ruleset: Source, period: ReplayPeriod) -> dict[str, float]:
+    """Return the microseconds for each event of one plain analysis, which no rehearsal can be faster than."""
+    analyzer, costs, events = Analyzer(compile_program(ruleset), host_name=b"manager"), Counter[str](), 0
+    with HistoryReader(logs, "events", period.since, period.until) as reader:
+        began = time.process_time()
+        for batch in reader.arrivals():
+            read = time.process_time()
+            found = {place: analyzer.decode(batch[place]) for place in decoding_order(batch)}
+            decoded = time.process_time()
+            for place in range(len(batch)):
+                analyzer.apply_rules(found[place])
+            costs.update(read=read - began, decoders=decoded - read, rules=time.process_time() - decoded)
+            events, began = events + len(batch), time.process_time()
+    return {name: cost / events * 1e6 for name, cost in costs.items()}
+
+
+def main(logs: str, reference: str, since: str, until: str) -> None:
+    """Measure and print."""
+    collect_rarely()
+    given = (
+        Path(logs),
+        load_folder(Path(reference) / "ruleset/full"),
+        ReplayPeriod(since=float(since), until=float(until)),
+    )
+    chance = random.Random(1)
+    hashes = [chance.randbytes(32).hex() for _ in range(INDICATORS // 2 - 1)]
+    addresses = [".".join(map(str, chance.randbytes(4))) for _ in range(INDICATORS // 2)]
+    found = {
+        "form": build_form(),
+        "rehearsal": run_job(RehearsalTask(files={"etc/rules/new.xml": RULE}), *given, b'"after":[109000]'),
+        "mb": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // 1024,
+        "stages": stages(*given),
+        "hunt": run_job(HuntTask(indicators=(ADDRESS, *hashes, *addresses)), *given, ADDRESS.encode()),
+        "quiet": run_job(QuietTask(), *given, b"/var/log/syslog"),
+    }
+    print(json.dumps(found))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
