@@ -28,7 +28,7 @@ def rehearse(stage: DemoStage, garrison: Sequence[str], home: Path, sent: Sequen
     stage.say(f"$ cat {path.name}\n{RULE}")
     limit = "--max-alerts-per-day", str(LIMIT)
     stage.run(*garrison, "rehearse", "--home", home, "--rules", path, *limit, "--samples", "0", expect=1)
-    jobs = (*garrison, "jobs", "--json", "--home", home)
+    jobs = (*garrison, "jobs", "--json", "--home", str(home))
     newest = json.loads(stage.run(*jobs, show=False))[0]["id"]
     rules = json.loads(stage.run(*jobs, newest, show=False, expect=1))["result"]["rules"]
     found = sum(sum(each["after"]) for each in rules if each["rule"]["id"] == RULE_ID)
