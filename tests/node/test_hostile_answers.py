@@ -11,11 +11,13 @@ from garrison.cluster import answers
 from garrison.cluster.control.delivery_client import Delivery
 from garrison.cluster.keys.worker_claims import may_take
 from garrison.cluster.questions.agents import AskOwnAgent
+from garrison.cluster.questions.failover import DrainProgress
 from garrison.cluster.questions.nodes import FileHealth
+from garrison.cluster.status.report import NodeReport, OutputStatus, shortened
 from garrison.fabric.dispatcher import ask_over
 from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.errors import FabricError, PeerError
-from garrison.ground.questions import decode
+from garrison.ground.questions import convert, decode, encode
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire.keepalive import Keepalive
@@ -34,7 +36,9 @@ NONSENSE = [
     b'{"sent": [1]}',
     b'{"answer": []}',
 ]
-CARD = NodeInfo(name="w1", type="worker", address="192.0.2.1", version="4.14.7", instance="i", joined_at=1.0)
+WORKER = NodeInfo(
+    name="w1", type="worker", address="192.0.2.1", version="4.14.7", instance="i", joined_at=1.0
+)
 
 
 @pytest.mark.parametrize("nonsense", NONSENSE)
@@ -87,8 +91,31 @@ def test_an_invalid_answer_keeps_out_no_agent_and_is_no_reply(nonsense: bytes) -
 
 def test_a_health_report_speaks_for_its_own_node_only() -> None:
     told = b'{"name": "m1", "address": "203.0.113.9", "active_agents": 9999, "integrity_check": null}'
-    report = answers.health_of(CARD, "m1", decode(told, FileHealth), 3)
+    report = answers.health_of(WORKER, "m1", decode(told, FileHealth), 3)
     assert (report.name, report.address, report.active_agents) == ("w1", "192.0.2.1", 3)
     for nonsense in (b"", b"[]", b'{"integrity_check": {"start": 3, "end": ""}}', b"[" * 100_000):
         with pytest.raises(PeerError):
             decode(nonsense, FileHealth)
+
+
+@pytest.mark.parametrize(
+    "member",
+    ["refreshed_at", "agents", "most_agents", "kept_agents", "events_per_s", "agent_port", "enroll_port"],
+)
+@pytest.mark.parametrize("number", [-2, 10**300], ids=["negative", "huge"])
+def test_a_node_entry_with_a_number_out_of_range_is_refused(member: str, number: int) -> None:
+    """Other nodes compute dates, loads and balancer configurations from these numbers."""
+    with pytest.raises(PeerError, match=member):
+        convert({"name": "w1", "address": "192.0.2.1", member: number}, NodeInfo)
+
+
+def test_answers_bring_no_control_characters_to_the_terminal() -> None:
+    code = "\x1b[2J\n"
+    output = OutputStatus(name=code, kind=code, target=code, state="ok", problem=code)
+    report = NodeReport(name="w1", at=1.0, version=code, closed=code, problems=(code,), outputs=(output,))
+    assert b"\\u001b" not in encode(shortened(report))
+    with pytest.raises(PeerError, match="start"):
+        convert({"integrity_check": {"start": code, "end": ""}}, FileHealth)
+    progress = dict.fromkeys(("agents", "moved", "under_way", "strayed_count"), 1)
+    with pytest.raises(PeerError, match="strayed"):
+        convert({**progress, "state": "drained", "strayed": [code]}, DrainProgress)

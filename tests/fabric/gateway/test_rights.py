@@ -63,7 +63,7 @@ async def taken(node: str, before: BucketEntry | None, value: bytes) -> bytes:
     return value
 
 
-def gate_of(hub: Hub) -> Gateway:
+def gateway_of(hub: Hub) -> Gateway:
     return Gateway(hub.link("m1"), hub.clock, SeededEntropy(1), taken)
 
 
@@ -74,7 +74,7 @@ async def asked(gateway: Gateway, what: str, **question: object) -> dict[str, ob
 @played
 async def test_a_worker_calls_what_is_in_the_table_and_nothing_else() -> None:
     hub, heard = Hub(FakeClock()), set()
-    link, gateway = hub.link("m1"), gate_of(hub)
+    link, gateway = hub.link("m1"), gateway_of(hub)
     commands = known_names("cluster")  # where nodes declare what they answer
     for name in commands:
 
@@ -110,6 +110,8 @@ def test_a_worker_reads_and_writes_what_is_in_the_table_and_nothing_else() -> No
         ("nodes", "m1", {"name": "w1"}),
         ("nodes", "w1", {"name": "m1"}),
         ("nodes", "w1", {"name": "w1", "is_member": True}),
+        ("nodes", "w1", {"name": "w1", "type": "master"}),
+        ("nodes", "w1", {"name": "w1", "protocol": 99}),
         ("status", "001", {"id": "001", "node": "m1"}),
         ("status", "001", {"id": "002", "node": "w1"}),
         ("status", "001", ["w1"]),
@@ -130,7 +132,7 @@ def test_keepalives_and_alerts_are_told_in_the_own_name() -> None:
 @played
 async def test_a_question_of_no_known_kind_is_refused_and_counted() -> None:
     hub = Hub(FakeClock())
-    gateway = gate_of(hub)
+    gateway = gateway_of(hub)
     for command in ("__class__", "answer", "_write", "run", "eval", ""):
         with pytest.raises(Refused):
             await asked(gateway, command)

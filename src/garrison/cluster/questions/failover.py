@@ -100,7 +100,7 @@ class DrainProgress(Struct, kw_only=True, frozen=True):
     agents: int
     moved: int
     under_way: int
-    strayed: tuple[AgentId, ...]
+    strayed: tuple[Annotated[str, Meta(pattern=r"\A[0-9]{1,8}\Z")], ...]
     strayed_count: int
     is_master: bool = False
 

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Annotated
 
-from msgspec import Struct, field
+from msgspec import Meta, Struct, field
 
 from garrison.cluster.balance.proxy_conf import BalancedNode
 from garrison.cluster.status.report import OutputStatus
-from garrison.ground.questions import PlainNames, Question, Via, row, text_limit
+from garrison.ground.questions import PlainNames, Question, Via, row
+
+_IsoTime = Annotated[str, Meta(pattern=r"\A[ -~]{0,40}\Z")]
 
 
 class NodeRole(Struct, frozen=True):
@@ -121,8 +123,8 @@ class ListBalancedNodes(Question[Sequence[BalancedNode]], frozen=True):
 class SyncPeriod(Struct, frozen=True):
     """One round over the shared files: its ISO times, and the numbers of updated, created and deleted files."""
 
-    start: Annotated[str, text_limit(40)]
-    end: Annotated[str, text_limit(40)]
+    start: _IsoTime
+    end: _IsoTime
     duration_s: float = 0.0
     shared: int = 0
     missing: int = 0

@@ -7,9 +7,9 @@ its additional members are ignored.
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
-from msgspec import Meta
+from msgspec import Meta, to_builtins
 
 from garrison.config.outputs.model import MAX_OUTPUTS
 from garrison.ground.questions import Count
@@ -83,8 +83,20 @@ class NodeReport:
 
 
 def shortened(report: NodeReport) -> NodeReport:
-    """Return another node's report with at most MAX_PROBLEMS problems of MAX_TEXT characters."""
+    """Return another node's report with at most MAX_PROBLEMS problems of MAX_TEXT characters.
+
+    Control characters in its texts become blanks, because tools print them on a terminal.
+    """
     problems, alarms = (
-        tuple(text[:MAX_TEXT] for text in texts[:MAX_PROBLEMS]) for texts in (report.problems, report.alarms)
+        tuple(_one_line(text) for text in texts[:MAX_PROBLEMS]) for texts in (report.problems, report.alarms)
     )
-    return replace(report, problems=problems, alarms=alarms)
+    outputs = tuple(replace(output, **_clean_texts(output)) for output in report.outputs)
+    return replace(report, problems=problems, alarms=alarms, outputs=outputs, **_clean_texts(report))
+
+
+def _clean_texts(part: NodeReport | OutputStatus) -> dict[str, Any]:
+    return {name: _one_line(value) for name, value in to_builtins(part).items() if isinstance(value, str)}
+
+
+def _one_line(text: str) -> str:
+    return "".join(each if each.isprintable() else " " for each in text[:MAX_TEXT])

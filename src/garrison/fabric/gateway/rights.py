@@ -4,7 +4,7 @@ Such a node reads the registry and the shared files, keeps its own presence, rep
 answers calls. It may send a few commands to other nodes. It cannot enroll agents by itself, change files or groups,
 command agents of other nodes, or hold the lease.
 
-Source: the design's "Identity and rights"; security classes T1, T9.
+Source: docs/decisions/013-issued-identities.md; docs/security.md T1, T9.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from __future__ import annotations
 import json
 
 from garrison.fabric.escape import escape
+from garrison.ground import version
 
 READABLE_BUCKETS = frozenset(
     {
@@ -53,14 +54,11 @@ def may_publish(node: str, subject: str, data: bytes) -> bool:
 def may_write(node: str, bucket: str, key: str, value: bytes) -> bool:
     """True when the worker `node` may write this entry: its own presence, or the status of an agent in its own name.
 
-    The gateway then checks with `registry.claims` if the status can be true.
+    The gateway then checks with `registry.statuses.claims` if the status can be true.
     """
     match bucket:
         case "nodes":
-            is_own = key == node and _member(value, "name") == node
-            return (
-                is_own and _member(value, "is_member") is not True
-            )  # it could pose as a member that is down
+            return key == node and _member(value, "name") == node and _describes_a_worker(value)
         case "status":
             return _member(value, "node") == node and _member(value, "id") == key
     return False
@@ -69,6 +67,16 @@ def may_write(node: str, bucket: str, key: str, value: bytes) -> bool:
 def may_delete(node: str, bucket: str, key: str) -> bool:
     """True when the worker `node` may delete this entry."""
     return bucket == "nodes" and key == node
+
+
+def _describes_a_worker(value: bytes) -> bool:
+    """False for an entry that poses as a member or a candidate, or whose version would keep other nodes from joining."""
+    protocol = _member(value, "protocol")
+    return (
+        _member(value, "is_member") is not True
+        and _member(value, "type") in (None, "worker")
+        and version.are_compatible(protocol if isinstance(protocol, int) else 1, version.NODE_PROTOCOL)
+    )
 
 
 def _member(value: bytes, name: str) -> object:

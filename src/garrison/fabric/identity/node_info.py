@@ -8,7 +8,7 @@ from typing import Annotated
 from msgspec import Meta, to_builtins
 
 from garrison.ground.errors import PeerError
-from garrison.ground.questions import decode, encode
+from garrison.ground.questions import Count, decode, encode
 
 UNKNOWN_ROOM = 10_000
 """Free places that a node of an earlier release is assumed to have, because it does not report them."""
@@ -17,6 +17,9 @@ MAX_TEXT = 256
 """Characters of a text. Halved, long host names are refused; doubled, a faulty entry can be longer."""
 
 _Text = Annotated[str, Meta(max_length=MAX_TEXT)]
+_Port = Annotated[int, Meta(ge=0, le=65535)]
+_Time = Annotated[float, Meta(ge=0, le=1e11)]
+"""Seconds since 1970, within the range of `datetime`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -29,27 +32,27 @@ class NodeInfo:
     """`master` for a candidate. The API's list of nodes has the present role here."""
     instance: _Text = ""
     version: _Text = ""
-    joined_at: float = 0.0
-    refreshed_at: float = 0.0
-    agents: int = 0
-    agent_port: int = 1514
-    enroll_port: int = 1515
+    joined_at: _Time = 0.0
+    refreshed_at: _Time = 0.0
+    agents: Count = 0
+    agent_port: _Port = 1514
+    enroll_port: _Port = 1515
     can_enroll: bool = True
     is_member: bool = False
     config_digest: _Text = ""
     closed: _Text = ""
     """The reason why the node accepts no agents; empty when it does."""
-    most_agents: int = -1
+    most_agents: Annotated[int, Meta(ge=-1, le=(1 << 63) - 1)] = -1
     """The number of agents that it can serve; 0 for a node that serves none, -1 when it is unknown."""
-    events_per_s: float = 0.0
+    events_per_s: Annotated[float, Meta(ge=0, le=1e12)] = 0.0
     host_name: _Text = ""
     history_since: int = 0
     """The time of the oldest record in its history; 0 without one."""
-    kept_agents: int = 0
+    kept_agents: Count = 0
     """The number of agents that the node keeps from an engine that lost them."""
     protocol: int = 1
     """The node's `version.NODE_PROTOCOL`. Older nodes without this member use 1."""
-    left_at: Annotated[float, Meta(ge=0)] = 0.0
+    left_at: _Time = 0.0
     """The time when a known node left the list of live nodes; 0 while it runs."""
 
     @property
