@@ -1,4 +1,4 @@
-"""The import table of docs/architecture.md, held against the code."""
+"""Checks the imports of the code against the layers in docs/architecture.md."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ ORDER = (
     ("node",),
     ("bench", "demo", "cli"),
 )
-"""The packages from the bottom up. One imports those of the rows above it, and never its neighbors."""
+"""The layers from the bottom up. A package may import earlier rows, but not its own row."""
 
 ALONE = {
     "agent": {"ground", "wire", "config"},
@@ -33,7 +33,7 @@ ALONE = {
     "search": {"ground", "alerts", "fabric", "history"},
     "bench": {"ground", "wire", "config", "cluster"},
 }
-"""Packages that stand on fewer: agents are installed alone, and pages call the API as programs do."""
+"""Packages with fewer imports: the agent is installed alone, and the console uses only the API."""
 
 ALLOWED = {
     package: ALONE.get(package, {below for row in ORDER[:level] for below in row})
@@ -49,7 +49,7 @@ LAUNCHED_DRIVERS = {"cli/agent_auth.py", "cli/control.py"}
 """These drivers cannot be renamed, because the launchers in existing home folders call them."""
 
 IMPURE = {"socket", "asyncio", "subprocess", "ssl", "threading", "random", "secrets", "selectors", "uvloop"}
-"""What a pure module does not import: whoever needs one of these is a driver and is named like one."""
+"""A pure module must not import these. A module that needs one is a driver, and its name must show that."""
 
 FORBIDDEN = {"pickle", "marshal", "shelve", "dill", "importlib", "runpy"}
 """Nothing that a peer sends becomes code (security classes T1)."""
@@ -93,7 +93,7 @@ Before you change this table, make sure that no peer can choose the new name."""
 
 @dataclass(frozen=True, slots=True)
 class Module:
-    """What a module imports, and where it calls what makes code of texts."""
+    """The imports of a module, and its calls that turn text into code."""
 
     imports: frozenset[str]
     code_calls: tuple[int, ...]
@@ -166,7 +166,7 @@ def test_imports_go_down_only() -> None:
 
 
 def test_pure_modules_touch_nothing() -> None:
-    """A driver is named like one."""
+    """The name of a module with effects must end in a driver's suffix."""
     wrong = []
     for path, module in modules().items():
         if package_of(path) in DRIVING_PACKAGES or path.stem.rsplit("_", 1)[-1] in DRIVERS:

@@ -12,10 +12,10 @@ from hypothesis import strategies as st
 from garrison.agent.assembly import internal_view
 from garrison.agent.requests import (
     MAX_OPEN_REQUESTS,
-    After,
+    ActionAfterReply,
     AgentState,
     AgentView,
-    Collected,
+    CollectorStatistics,
     FileCount,
     PendingAnswers,
     RetryRule,
@@ -105,13 +105,13 @@ def test_internal_options_are_those_of_a_stock_agent() -> None:
 @pytest.mark.parametrize(
     ("question", "after"),
     [
-        ("com restart", After.RESTART),
-        ("com restart-wazuh", After.RESTART),
-        ("com reload", After.RELOAD),
-        ("com getconfig logging", After.NOTHING),
+        ("com restart", ActionAfterReply.RESTART),
+        ("com restart-wazuh", ActionAfterReply.RESTART),
+        ("com reload", ActionAfterReply.RELOAD),
+        ("com getconfig logging", ActionAfterReply.NOTHING),
     ],
 )
-def test_orders_among_the_questions(question: str, after: After) -> None:
+def test_orders_among_the_questions(question: str, after: ActionAfterReply) -> None:
     target, payload = question.split(" ", 1)
     reply = answer(target, payload, VIEW)
     assert reply.after is after
@@ -129,7 +129,7 @@ def test_locking_restarts(text: str, seconds: int | None) -> None:
 
 
 def test_statistics_of_the_collector() -> None:
-    span = Collected(
+    span = CollectorStatistics(
         start="2026-11-25 04:00:00",
         end="2026-11-25 04:30:00",
         files=[FileCount(location="/var/log/app.log", events=9, bytes=812)],
@@ -181,7 +181,11 @@ def test_the_state_file() -> None:
 def test_any_question_has_an_answer(target: str, payload: str) -> None:
     reply = answer(target, payload, VIEW)
     assert reply.body
-    assert reply.after is After.NOTHING or payload.split()[0] in ("restart", "restart-wazuh", "reload")
+    assert reply.after is ActionAfterReply.NOTHING or payload.split()[0] in (
+        "restart",
+        "restart-wazuh",
+        "reload",
+    )
 
 
 def test_over_udp_an_answer_is_repeated_until_its_ack() -> None:

@@ -1,4 +1,4 @@
-"""A wheel with the compiled form is built, and judges as the plain form does."""
+"""Builds the compiled wheel, and checks that its verdicts equal those of the plain Python code."""
 
 from __future__ import annotations
 

@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from garrison.channel import bundle_client
-from garrison.channel.bundle_client import Pushes
+from garrison.channel.bundle_client import BundleTransfers
 from garrison.config.model import InternalOptions
 from garrison.ground.tasks import start
 from garrison.wire import control
 from garrison.wire.merged import encode_bundle
-from tests.channel.surroundings import WEB, Bundle, Node, running, scene
+from tests.channel.lab import WEB, Bundle, Node, running, scene
 from tests.support.clock import FakeClock
 from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
@@ -50,7 +50,7 @@ def pushed(peer: Peer) -> bytes:
 def test_everything_arrives_in_order() -> None:
     async def play() -> None:
         peer = Peer(10_000)
-        assert await Pushes(InternalOptions(), FakeClock()).push(peer, "001", BUNDLE)  # type: ignore[arg-type]
+        assert await BundleTransfers(InternalOptions(), FakeClock()).push(peer, "001", BUNDLE)  # type: ignore[arg-type]
         assert pushed(peer) == DATA and peer.sent[-1] == control.FILE_END and peer.transfer is None
 
     asyncio.run(play())
@@ -61,7 +61,7 @@ def test_who_has_no_room_gets_one_pause_then_the_transfer_is_given_up(
 ) -> None:
     async def play() -> None:
         clock, peer = FakeClock(), Peer(20)
-        pushing = start(Pushes(InternalOptions(), clock).push(peer, "001", BUNDLE), name="push")  # type: ignore[arg-type]
+        pushing = start(BundleTransfers(InternalOptions(), clock).push(peer, "001", BUNDLE), name="push")  # type: ignore[arg-type]
         await clock.advance(0.5)
         assert len(peer.sent) == 20 and not pushing.done()
         peer.room = 30
@@ -115,7 +115,7 @@ def test_a_keepalive_during_a_transfer_starts_no_second_one(tmp_path: Path) -> N
 
 def test_many_transfers_share_the_loop() -> None:
     async def play() -> None:
-        pushes = Pushes(InternalOptions(), FakeClock())
+        pushes = BundleTransfers(InternalOptions(), FakeClock())
         peers = [Peer(10_000) for _ in range(3 * bundle_client.MAX_AT_ONCE)]
         tasks = [start(pushes.push(peer, "001", BUNDLE), name="push") for peer in peers]  # type: ignore[arg-type]
         turns, max_in_a_turn, before = 0, 0, 0

@@ -21,7 +21,7 @@ from garrison.channel.draining_connections import (
 )
 from garrison.ground.tasks import Stop, start
 from garrison.wire import control
-from tests.channel.surroundings import DB, WEB, Node, UdpAgent, running, scene
+from tests.channel.lab import DB, WEB, Node, UdpAgent, running, scene
 from tests.channel.test_hand_over import BOTH, is_open
 from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
@@ -185,8 +185,8 @@ def test_a_node_that_is_shut_to_newcomers_keeps_its_agents(tmp_path: Path) -> No
             here = UdpAgent(DB, node.port)
             here.send(control.encode_startup("v4.14.7"))
             assert await here.receive() == control.ACK
-            node.server.turn_newcomers_away("drained")
-            node.server.turn_newcomers_away("drained")
+            node.server.refuse_new_agents("drained")
+            node.server.refuse_new_agents("drained")
             assert not is_open(node.port)
             agent.keepalive()
             assert await agent.receive() == control.ACK
@@ -213,7 +213,7 @@ def test_a_node_that_is_shut_to_newcomers_keeps_its_agents(tmp_path: Path) -> No
 def test_a_node_that_starts_shut_does_not_listen(tmp_path: Path) -> None:
     async def play() -> None:
         node = Node(tmp_path)
-        node.server.turn_newcomers_away("drained")
+        node.server.refuse_new_agents("drained")
         stop = Stop()
         task = start(node.server.run(stop), name="server")
         await node.clock.advance(3)

@@ -13,7 +13,7 @@ from garrison.channel.draining_connections import CLOSE_AFTER_S, CLOSE_AT_LAST_S
 from garrison.channel.intake_server import MAX_FULL_S
 from garrison.ground.tasks import start
 from garrison.wire import control
-from tests.channel.surroundings import DB, WEB, Node, UdpAgent, running, scene
+from tests.channel.lab import DB, WEB, Node, UdpAgent, running, scene
 from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 

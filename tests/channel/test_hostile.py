@@ -18,7 +18,7 @@ from garrison.wire import agent_message, control
 from garrison.wire.agent_frame import encode_frame
 from garrison.wire.agent_message import CipherMethod
 from garrison.wire.counters import Counters
-from tests.channel.surroundings import DB, WEB, Node, running, scene
+from tests.channel.lab import DB, WEB, Node, running, scene
 from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 

@@ -23,7 +23,7 @@ from garrison.wire import control
 from garrison.wire.agent_frame import encode_frame
 from garrison.wire.agent_message import CipherMethod
 from garrison.wire.merged import decode_bundle, encode_bundle
-from tests.channel.surroundings import (
+from tests.channel.lab import (
     BY_ADDRESS,
     DB,
     LATE,

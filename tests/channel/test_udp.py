@@ -8,7 +8,7 @@ from garrison.channel import peer_server
 from garrison.ground.tasks import start
 from garrison.registry.model import Agent
 from garrison.wire import control
-from tests.channel.surroundings import DB, WEB, Bundle, Node, UdpAgent, running, scene
+from tests.channel.lab import DB, WEB, Bundle, Node, UdpAgent, running, scene
 from tests.support.peers.stock_agent import UNAME, StockAgent
 from tests.support.wait import until
 

@@ -1,1 +1,1 @@
-"""A real cluster under real faults: processes on hosts of their own, killed, frozen, cut off, slowed, filled up."""
+"""Tests a real cluster under real faults: killed and frozen processes, split and slow networks, full disks."""

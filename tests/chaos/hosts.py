@@ -33,7 +33,7 @@ def must(*words: str) -> str:
 
 
 def why_no_namespaces() -> str | None:
-    """Why hosts of their own cannot be made; None when they can."""
+    """Return why network namespaces cannot be created; None when they can."""
     name = f"gc{os.getpid()}-try"
     try:
         must("ip", "netns", "add", name)
@@ -112,7 +112,7 @@ class Namespaces:
             must("ip", "-n", self._switch, "link", "set", self._ports[name], "master", "br0")
 
     def cable(self, name: str, *, is_in: bool) -> None:
-        """The host's cable is pulled, or put back in."""
+        """Disconnect or reconnect the host's network interface."""
         must("ip", "-n", self._switch, "link", "set", self._ports[name], "up" if is_in else "down")
 
     def impair(self, name: str, delay_s: float, loss: float) -> None:

@@ -60,7 +60,7 @@ def play(
     folder: Path | None = None,
     on_loopback: bool = False,
 ) -> Verdict:
-    """Builds the cluster, lets the named faults come one after the other, and judges."""
+    """Build the cluster, cause the named faults in order, and check the outcome."""
     why = "as asked" if on_loopback else why_no_namespaces()
     if why is not None:
         say(f"on loopback: {why}")

@@ -28,7 +28,7 @@ DISK_MB = 160
 Hosts = Namespaces | Loopback
 
 
-class Unwell(AssertionError):
+class ClusterUnhealthy(AssertionError):
     """The cluster did not come back in time."""
 
 
@@ -135,7 +135,7 @@ class Stage:
         return self.folder / f"{agent}.log"
 
     def password_file(self) -> Path | None:
-        """Where the first master wrote the API's passwords; None before that."""
+        """Return the file with the API's first passwords; None until a master has written it."""
         name = "api/configuration/security/first-passwords.txt"
         return next((node.home / name for node in self.nodes.values() if (node.home / name).is_file()), None)
 
@@ -146,7 +146,7 @@ class Stage:
         return exchange(self.nodes[node].home, command, given, timeout_s=timeout_s)
 
     def try_ask(self, node: str, command: str, timeout_s: float = 3.0, **given: Any) -> Any:
-        """The same; None for a refusal or no answer."""
+        """Return the data of the node's answer; None for a refusal or no answer."""
         try:
             return self.ask(node, command, timeout_s, **given)
         except GarrisonError:
@@ -188,13 +188,13 @@ class Stage:
         return told
 
     def until(self, condition: Callable[[], Any], within_s: float, what: str) -> Any:
-        """Return the first true value of `condition`; raises `Unwell` after the timeout."""
+        """Return the first true value of `condition`; raises `ClusterUnhealthy` after the timeout."""
         deadline = time.monotonic() + within_s
         while not (value := condition()):
             if time.monotonic() > deadline:
                 machines = (*self.nodes.values(), *self.agents.values())
                 words = "\n".join(f"--- {machine.name}\n{machine.said()}" for machine in machines)
-                raise Unwell(f"not within {within_s:g} s: {what}\n{words}")
+                raise ClusterUnhealthy(f"not within {within_s:g} s: {what}\n{words}")
             time.sleep(0.1)
         return value
 
@@ -209,8 +209,8 @@ class Stage:
 
             try:
                 self.until(is_well, within_s, what)
-            except Unwell as unwell:
-                raise Unwell(f"{'; '.join(last)}: {unwell}") from None
+            except ClusterUnhealthy as unwell:
+                raise ClusterUnhealthy(f"{'; '.join(last)}: {unwell}") from None
 
     # -- life -------------------------------------------------------------------------------------------------------
 

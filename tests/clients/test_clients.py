@@ -47,8 +47,8 @@ class Lab:
         self.nodes.wait(self._answers, what="the agent answers")
         words = [python, str(HERE / program), self.url, self.password, self.agent]
         certificate = self.nodes["m1"].home / "api/configuration/ssl/server.crt"
-        deps = {**os.environ, "REQUESTS_CA_BUNDLE": str(certificate)}
-        done = subprocess.run(words, capture_output=True, text=True, timeout=120, check=False, env=deps)
+        variables = {**os.environ, "REQUESTS_CA_BUNDLE": str(certificate)}
+        done = subprocess.run(words, capture_output=True, text=True, timeout=120, check=False, env=variables)
         assert done.returncode == 0, done.stderr[-3000:]
         found = json.loads(done.stdout)
         assert isinstance(found, dict)

@@ -1,4 +1,4 @@
-"""Writes of many callers in one: what is gathered, what a conflict costs, and the end."""
+"""Tests the batching of writes: combined writes, conflicts, and shutdown."""
 
 from __future__ import annotations
 

@@ -12,7 +12,7 @@ from garrison.ground.tasks import start
 from tests.support.wait import until
 
 
-class Door:
+class Receiver:
     """Receives the connections of the listener."""
 
     def __init__(self, max_silent: int, silent_s: float) -> None:
@@ -33,16 +33,16 @@ class Door:
 
 
 @asynccontextmanager
-async def open_door(max_silent: int = 100, silent_s: float = 60.0) -> AsyncIterator[Door]:
-    connection_limit = Door(max_silent, silent_s)
-    running = start(connection_limit.listener.run(), name="listener")
+async def open_receiver(max_silent: int = 100, silent_s: float = 60.0) -> AsyncIterator[Receiver]:
+    receiver = Receiver(max_silent, silent_s)
+    running = start(receiver.listener.run(), name="listener")
     try:
-        yield connection_limit
+        yield receiver
     finally:
         running.cancel()
         await asyncio.gather(running, return_exceptions=True)
-        connection_limit.socket.close()
-        for connection, _ in connection_limit.handed_on:
+        receiver.socket.close()
+        for connection, _ in receiver.handed_on:
             connection.close()
 
 
@@ -52,17 +52,17 @@ async def is_closed(connection: socket.socket) -> bool:
 
 def test_a_connection_is_handed_on_with_its_first_byte_unread() -> None:
     async def scene() -> None:
-        async with open_door() as connection_limit:
-            early, late = await connection_limit.connect(), await connection_limit.connect("127.0.0.2")
-            await until(lambda: connection_limit.listener.silent == 2)
+        async with open_receiver() as receiver:
+            early, late = await receiver.connect(), await receiver.connect("127.0.0.2")
+            await until(lambda: receiver.listener.silent == 2)
             late.sendall(b"hello")
-            await until(lambda: len(connection_limit.handed_on) == 1)
-            connection, source = connection_limit.handed_on[0]
+            await until(lambda: len(receiver.handed_on) == 1)
+            connection, source = receiver.handed_on[0]
             assert source == "127.0.0.2" and connection.recv(10) == b"hello"
-            assert connection_limit.listener.silent == 1
+            assert receiver.listener.silent == 1
             early.close()
-            await until(lambda: connection_limit.listener.silent == 0)
-            assert len(connection_limit.handed_on) == 1, "a health check is nobody's business"
+            await until(lambda: receiver.listener.silent == 0)
+            assert len(receiver.handed_on) == 1, "a health check is nobody's business"
             late.close()
 
     asyncio.run(scene())
@@ -70,14 +70,14 @@ def test_a_connection_is_handed_on_with_its_first_byte_unread() -> None:
 
 def test_a_silent_crowd_drives_out_itself() -> None:
     async def scene() -> None:
-        async with open_door(max_silent=20) as connection_limit:
-            other = await connection_limit.connect("127.0.0.9")
-            await until(lambda: connection_limit.listener.silent == 1)
-            crowd = [await connection_limit.connect("127.0.0.2") for _ in range(40)]
+        async with open_receiver(max_silent=20) as receiver:
+            other = await receiver.connect("127.0.0.9")
+            await until(lambda: receiver.listener.silent == 1)
+            crowd = [await receiver.connect("127.0.0.2") for _ in range(40)]
             assert await is_closed(crowd[0])
-            await until(lambda: connection_limit.listener.silent == 20)
+            await until(lambda: receiver.listener.silent == 20)
             other.sendall(b"x")
-            await until(lambda: len(connection_limit.handed_on) == 1)
+            await until(lambda: len(receiver.handed_on) == 1)
             for connection in (other, *crowd):
                 connection.close()
 
@@ -86,8 +86,8 @@ def test_a_silent_crowd_drives_out_itself() -> None:
 
 def test_silence_ends() -> None:
     async def scene() -> None:
-        async with open_door(silent_s=0.0) as connection_limit:
-            connection = await connection_limit.connect()
+        async with open_receiver(silent_s=0.0) as receiver:
+            connection = await receiver.connect()
             assert await is_closed(connection)
             connection.close()
 

@@ -1,1 +1,1 @@
-"""Which log lines are lost by which fault: one node, five agents, 500 numbered lines a second, and a table."""
+"""Counts the log lines that each fault loses. Five agents send 500 numbered lines a second to one node."""

@@ -1,7 +1,7 @@
 """A disk of its own for one folder, that can be full, hang, or fail: ext4 in a file, mounted over a loop device.
 
-    fill, empty      another file takes all space
-    freeze, thaw     every write waits in the kernel, as on storage that does not answer (what `fsfreeze` does)
+    full             another file takes all space
+    hanging          every write waits in the kernel, as on storage that does not answer (what `fsfreeze` does)
     fail, mend       every call fails with an I/O error, as after the loss of the device, until it is mounted anew
 
 It needs the right to mount, and `mkfs.ext4`.
@@ -53,7 +53,7 @@ class LoopDisk:
 
     @contextlib.contextmanager
     def full(self) -> Iterator[None]:
-        """No byte is free."""
+        """Use up all free space until the block ends."""
         free = os.statvfs(self._folder)
         with self._filler.open("wb") as file:
             self._demand_own(file.fileno())
@@ -69,7 +69,7 @@ class LoopDisk:
 
     @contextlib.contextmanager
     def hanging(self) -> Iterator[None]:
-        """Every write waits."""
+        """Make every write wait until the block ends."""
         self._order(FREEZE)
         try:
             yield
@@ -77,15 +77,15 @@ class LoopDisk:
             self._order(THAW)
 
     def fail(self) -> None:
-        """Every call fails until `mend`."""
+        """Make every call fail until `mend`."""
         self._order(SHUT_DOWN, struct.pack("I", 0))
 
     def mend(self) -> None:
-        """It works again; nobody has a file open there."""
+        """Mount the disk again. No process may have a file open on it."""
         must("umount", str(self._folder))
         self._mount()
 
     def close(self) -> None:
-        """The folder is as it was."""
+        """Unmount the disk."""
         run("umount", "-l", str(self._folder))
         self._image.unlink(missing_ok=True)

@@ -1,4 +1,4 @@
-"""One run: fault after fault, with the lines that were written from the beginning of each to the next."""
+"""Causes one fault after the other. A line belongs to the last fault that began before it was written."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ FAIL_S = 3.0
 MIDNIGHT_AFTER_S = 20
 KILLS = 5
 SETTLED_AFTER_S = 15.0
-"""Lines that are missing for so long, while nothing more arrives, are lost."""
+"""Missing lines count as lost when no line has arrived for this time."""
 
 FORMS = {
     "one process": {"garrison.acceptors": 0, "garrison.analyzers": 0},
@@ -62,7 +62,7 @@ def hanging_disk(site: Site) -> None:
 
 
 def restart_on_hanging_disk(site: Site) -> None:
-    """The node cannot end before the disk answers: a process whose write hangs stays."""
+    """The node cannot end before the disk answers, because a process cannot exit during a hanging write."""
     assert site.disk is not None
     with site.disk.hanging():
         time.sleep(FAIL_S)
@@ -73,7 +73,7 @@ def restart_on_hanging_disk(site: Site) -> None:
 
 
 def failing_disk(site: Site) -> None:
-    """Errors until the node is stopped; then the disk is mounted anew."""
+    """Make the disk fail until the node is stopped, then mount it again."""
     assert site.disk is not None
     site.disk.fail()
     time.sleep(FAIL_S)
@@ -83,7 +83,7 @@ def failing_disk(site: Site) -> None:
 
 
 def repeated(kill: Fault) -> Fault:
-    """Agents send in bursts: one kill may fall between them. Each comes once the lines of before have arrived."""
+    """Kill several times, because one kill may fall between two bursts. Each kill waits for the earlier lines."""
 
     def kill_some_times(site: Site) -> None:
         for number in range(KILLS):
@@ -131,7 +131,7 @@ FAULTS: dict[str, Fault] = {
 NEEDS_DISK = {full_disk, hanging_disk, restart_on_hanging_disk, failing_disk}
 NEEDS_PROCESSES = {"kill -9 of an acceptor", "kill -9 of the analyzer"}
 MAY_LOSE = {"kill -9 of an acceptor", "kill -9 of the node"}
-"""These hold lines that an agent believes delivered: the protocol has no acknowledgement of events."""
+"""These faults may lose lines, because the protocol does not acknowledge events."""
 
 
 @dataclass(frozen=True)
@@ -145,13 +145,13 @@ class Row:
     lost: int
     doubled: int
     told: int
-    """Events that the node itself says it lost."""
+    """The number of events that the node reports as lost."""
 
 
 def play(
     form: str, names: Sequence[str], *, say: Callable[[str], None] = print, folder: Path | None = None
 ) -> list[Row]:
-    """The rows of the named faults, as far as they can be had here."""
+    """Return one row for each named fault that this machine can cause."""
     with tempfile.TemporaryDirectory(prefix="garrison-losses-", dir=folder) as place:
         site = Site(Path(place), FORMS[form], "udp" if "UDP" in form else "tcp")
         try:
@@ -209,5 +209,5 @@ def as_text(form: str, rows: Sequence[Row]) -> str:
 
 
 def unexpected(rows: Sequence[Row]) -> list[str]:
-    """Faults that must lose nothing, and did."""
+    """Return the faults that lost lines although they must not."""
     return [row.fault for row in rows if row.lost and row.fault not in MAY_LOSE]

@@ -42,7 +42,7 @@ class Reader:
         self.seen: Counter[Line] = Counter()
 
     def look(self) -> None:
-        """Reads what is new."""
+        """Read the lines that were added since the last call."""
         for path in sorted(self._folder.glob("2*/*/*.json*")):
             name = path.name.removesuffix(".gz")
             with (
@@ -58,7 +58,7 @@ class Reader:
 
 @dataclass
 class Site:
-    """All of it. `options` are internal ones of the node, such as `garrison.acceptors`."""
+    """The node and its agents. `options` are internal options of the node, such as `garrison.acceptors`."""
 
     folder: Path
     options: dict[str, int]
@@ -69,7 +69,7 @@ class Site:
     why_no_disk: str = ""
 
     def build(self) -> None:
-        """Homes are laid out; nothing runs yet."""
+        """Create the home folders without starting a process."""
         hosts = Loopback()
         address, home = hosts.add("m1"), self.folder / "m1"
         port, engine_port, agent_port, enroll_port = free_ports(4)
@@ -113,10 +113,10 @@ class Site:
             conf.read_text().replace("<protocol>tcp</protocol>", f"<protocol>{self.protocol}</protocol>")
         )
 
-    # -- life
+    # -- start and stop
 
     def start(self) -> None:
-        """The node and all agents run, and lines are written from now on."""
+        """Start the node and the agents, and begin to write lines."""
         self.node.start()
         self.until(lambda: (self.status() or {}).get("ready"), 120, "the node is ready")
         for agent in self.agents.values():
@@ -130,7 +130,7 @@ class Site:
         self.node.start()
 
     def stop_node(self) -> None:
-        """The node ends in order."""
+        """Stop the node cleanly."""
         assert self.node.process is not None
         self._told_earlier = self.told()
         with contextlib.suppress(ProcessLookupError):
@@ -138,13 +138,13 @@ class Site:
         self.node.process.wait(120)
 
     def kill_node(self) -> None:
-        """As kill -9, and another start."""
+        """Kill the node with SIGKILL, and start it again."""
         self._told_earlier = self.told()
         self.node.kill()
         self.start_node()
 
     def close(self) -> None:
-        """Everything has ended and nothing is left but the folder."""
+        """End all processes; only the folder remains."""
         self._stopped.set()
         for machine in (*self.agents.values(), self.node):
             if machine.process is not None:
@@ -154,7 +154,7 @@ class Site:
             self.disk.close()
 
     def _write_lines(self) -> None:
-        """Each agent's log grows by as many lines as are due."""
+        """Append the lines that are due to each agent's log."""
         logs = {name: (self.folder / f"{name}.log").open("a", buffering=1) for name in self.agents}
         began = time.monotonic()
         while not self._stopped.wait(0.01):
@@ -165,7 +165,7 @@ class Site:
                 log.writelines(f"{stamp} h losses[1]: agent {name} line {n} .\n" for n in range(first, due))
                 self.written[name] = max(first, due)
 
-    # -- how it is
+    # -- state
 
     def ask(self, command: str) -> dict[str, Any] | None:
         """The node's answer; None while it gives none."""
@@ -175,11 +175,11 @@ class Site:
             return None
 
     def status(self) -> dict[str, Any] | None:
-        """The node's own word about itself."""
+        """Return the node's status."""
         return self.ask("status")
 
     def told(self) -> int:
-        """Events of which the node says that they are lost."""
+        """Return the number of events that the node reports as lost."""
         return self._told_earlier + int((self.status() or {"lost": 0})["lost"])
 
     def pid(self, name: str) -> int:

@@ -1,4 +1,4 @@
-"""The short form of the table: a disk that fails until a restart."""
+"""Runs one fault of `make losses`: a disk that fails until a restart."""
 
 from __future__ import annotations
 

@@ -17,7 +17,7 @@ from garrison.alerts.response import ResponseOrder
 from garrison.config.model import ManagerConfig, RespondingConfig, ResponseConfig
 from garrison.ground.tasks import Stop, start
 from garrison.pipeline.response_orders import AGENT_BURST, RuleOrders
-from garrison.pipeline.response_serve import MAX_OF_TARGET, MAX_TRIES, Responding
+from garrison.pipeline.response_serve import MAX_OF_TARGET, MAX_TRIES, ResponseSender
 from garrison.registry.statuses.model import AgentStatus
 from tests.alerts.samples import event, verdict
 from tests.support.clock import FakeClock
@@ -47,8 +47,8 @@ class Played:
         return found
 
 
-def responding(played: Played, clock: FakeClock, home: Path) -> Responding:
-    return Responding(home, cast(Any, played), cast(Any, played), clock, lambda: None)
+def responding(played: Played, clock: FakeClock, home: Path) -> ResponseSender:
+    return ResponseSender(home, cast(Any, played), cast(Any, played), clock, lambda: None)
 
 
 def order(target: str) -> ResponseOrder:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.registry.ids import TURNS_FOR_S, IdSupply
+from garrison.registry.ids import TURNS_FOR_S, IdAllocator
 
 
 @given(st.lists(st.booleans(), max_size=60), st.integers(0, 50))
 def test_orders_under_way_never_share_a_number(uses: list[bool], highest: int) -> None:
-    supply, in_hand = IdSupply(), set()
+    supply, in_hand = IdAllocator(), set()
     for is_used in uses:
         number = supply.take(highest, 0.0)
         assert number > highest and number not in in_hand
@@ -22,7 +22,7 @@ def test_orders_under_way_never_share_a_number(uses: list[bool], highest: int) -
 
 
 def test_what_others_took_meanwhile_is_passed_over() -> None:
-    supply = IdSupply()
+    supply = IdAllocator()
     first = supply.take(0, 0.0)
     supply.give_back(first)
     assert supply.take(5, 0.0) == 6
@@ -31,7 +31,7 @@ def test_what_others_took_meanwhile_is_passed_over() -> None:
 
 
 def test_nodes_that_meet_take_turns_until_no_order_came_for_a_while() -> None:
-    supply = IdSupply()
+    supply = IdAllocator()
     first = supply.take(0, 0.0)
     mine = [supply.take_another(first, 3, 1, 3), supply.take(9, 1.0), supply.take(20, 1.0 + TURNS_FOR_S)]
     assert mine == [4, 7, 10], "every third one, whatever the others have by now"

@@ -1,4 +1,4 @@
-"""The registry on a node's disk: what is read back, and what is not believed."""
+"""Tests the registry's copy on disk: valid data is read back, and damaged data is refused."""
 
 from __future__ import annotations
 

@@ -48,8 +48,8 @@ def alert(
         **fields,
     )
     subject.hostname = b"web-%d" % agent if agent else b"gate"
-    node_info = replace(rule(level=level, groups=groups), id=rule_id)
-    return replace(verdict(subject, level=level), rule=node_info)
+    rule_info = replace(rule(level=level, groups=groups), id=rule_id)
+    return replace(verdict(subject, level=level), rule=rule_info)
 
 
 def lines_of(alerts: Iterable[Verdict]) -> bytes:

@@ -1,4 +1,4 @@
-"""The plan of a round, case by case, and the catalogue as a gate."""
+"""Tests the plan of a synchronization round, and the list of paths that may be shared."""
 
 from __future__ import annotations
 

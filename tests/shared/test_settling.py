@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from garrison.shared.manifest import SharedItem
-from garrison.shared.settling import Settling, by_group, group_of
+from garrison.shared.settling import EditDebouncer, by_group, group_of
 
 
 def tree(**groups: str) -> dict[str, SharedItem]:
@@ -22,7 +22,7 @@ def test_groups_of_paths() -> None:
 
 
 def test_a_folder_is_edited_until_it_was_quiet_for_the_whole_time() -> None:
-    settling = Settling(10.0)
+    settling = EditDebouncer(10.0)
     settling.scan(tree(web="a", db="a"), 0.0)
     assert not settling.is_edited("web"), "the first look finds everything at rest"
     settling.scan(tree(web="b", db="a"), 2.0)
@@ -34,7 +34,7 @@ def test_a_folder_is_edited_until_it_was_quiet_for_the_whole_time() -> None:
 
 
 def test_a_new_and_a_deleted_folder_are_edited_too() -> None:
-    settling = Settling(10.0)
+    settling = EditDebouncer(10.0)
     settling.scan(tree(web="a"), 0.0)
     settling.scan(tree(db="a"), 1.0)
     assert settling.is_edited("web") and settling.is_edited("db")
@@ -43,7 +43,7 @@ def test_a_new_and_a_deleted_folder_are_edited_too() -> None:
 
 
 def test_a_folder_that_never_rests_is_taken_now_and_then() -> None:
-    settling = Settling(10.0)
+    settling = EditDebouncer(10.0)
     settling.scan(tree(web="0"), 0.0)
     taken = []
     for second in range(1, 200):
@@ -54,7 +54,7 @@ def test_a_folder_that_never_rests_is_taken_now_and_then() -> None:
 
 
 def test_what_the_node_wrote_is_no_edit() -> None:
-    settling = Settling(10.0)
+    settling = EditDebouncer(10.0)
     settling.scan(tree(web="a"), 0.0)
     settling.wrote(tree(web="b"))
     settling.scan(tree(web="b"), 2.0)

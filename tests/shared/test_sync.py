@@ -257,7 +257,7 @@ def test_a_new_home_that_becomes_master_does_not_undo_the_truth(tmp_path: Path) 
 
 
 async def acted(node: Node, work: Coroutine[None, None, None]) -> None:
-    """A command to its end, while the node's time goes on: what another round came between is tried again."""
+    """Run a command to its end while the node's clock advances, so that it can retry after a conflict."""
     task = start(work, name="command")
 
     async def is_done() -> bool:

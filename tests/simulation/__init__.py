@@ -1,1 +1,1 @@
-"""The control plane in a world of its own: virtual time, a network that fails by a seed, and invariants; see `world`."""
+"""Simulates the control plane with virtual time and seeded network faults, and checks invariants; see `world`."""

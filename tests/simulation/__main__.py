@@ -1,4 +1,4 @@
-"""Runs simulated worlds: `python -m tests.simulation --runs 1000`, or one again with all that happens: `--seed N`."""
+"""Runs simulations: `python -m tests.simulation --runs 1000`. `--seed N` repeats one run and prints its steps."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def _say(text: str) -> None:
 
 
 class _Told(logging.Handler):
-    """The product's log, with whose it is."""
+    """Prints the product's log lines with the name of their node."""
 
     def emit(self, record: logging.LogRecord) -> None:
         owner = OWNER.get(None)

@@ -91,15 +91,15 @@ class ModelAgent:
         self.owner = Owner(name)
         self.agent: Agent | None = None
         self.refused = ""
-        """Why it will never be enrolled: its name is taken by another host."""
+        """Set when the agent can never enroll, because another host has its name."""
         self.side: AgentSide | None = None
         self.at: str | None = None
-        """Where it was let in and is connected, as it knows."""
+        """The node to which the agent believes it is connected."""
         self.original: ModelAgent | None = None
         """The agent whose key this host has too, as after copying a disk."""
 
     async def run(self) -> None:
-        """Lives until it is killed."""
+        """Run the agent until it is killed."""
         while self.agent is None:
             if self.original is not None:
                 self.agent = self.original.agent

@@ -53,7 +53,7 @@ class Ledger:
 
 
 def one_master(world: World, node: SimNode) -> None:
-    """At any moment one node at most acts as the master, and terms follow each other by their tokens."""
+    """Check that at most one node acts as the master, and that the tokens of terms grow."""
     others = [other.node_name for other in world.live() if other is not node and other.lease.is_held()]
     if others:
         raise Violation(f"{node.node_name} and {', '.join(others)} act as the master at {world.now():.3f} s")
@@ -65,7 +65,7 @@ def one_master(world: World, node: SimNode) -> None:
 
 
 def moves_are_bounded(world: World, name: str) -> None:
-    """A drained node asks so many agents a second to go as its neighbors can greet; balancing moves a batch at a time.
+    """Check that a drain moves agents no faster than other nodes admit them, and that balancing moves one batch.
 
     An order of the balancer that was under way for long may be carried out beside the next one: hence twice the batch.
     """
@@ -172,7 +172,7 @@ def _groups(world: World, nodes: list[SimNode]) -> list[str]:
 
 
 def _sessions(world: World, nodes: list[SimNode]) -> list[str]:
-    """One live session an agent: of two hosts with one key, one is served."""
+    """Check that each agent has one live session, even when two hosts share its key."""
     problems = []
     hosts: dict[str, list[str]] = {}
     for agent in world.agents:

@@ -11,7 +11,7 @@ START = datetime(2026, 11, 25, 1, 51, 24, tzinfo=UTC)
 
 
 class SimClock:
-    """`rate` is how fast it runs, 1.0 for right; `skew_s` is how far its wall clock is off and may change at any time."""
+    """A node's clock. `rate` is its speed, 1.0 when exact. `skew_s` is the error of its wall clock and may change."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, *, rate: float = 1.0, offset_s: float = 0.0) -> None:
         self._loop = loop

@@ -61,7 +61,7 @@ class Network:
         self._side = {host: number for number, side in enumerate(sides) for host in side}
 
     def heal(self) -> None:
-        """Everybody reaches everybody."""
+        """End the network split."""
         self._side = {}
 
     def reaches(self, one: str, other: str) -> bool:
@@ -149,7 +149,7 @@ class SimHub:
 
 
 class SimLink:
-    """One node's link, for one life of its process; see `garrison.fabric.link.Link`."""
+    """The link of one node process; see `garrison.fabric.link.ClusterLink`."""
 
     def __init__(self, hub: SimHub, node_name: str, owner: Owner) -> None:
         self.node_name = node_name
@@ -237,7 +237,7 @@ class SimLink:
         self._had_majority = has
 
     def told(self, name: str) -> None:
-        """The table changed: this node's watches hear of it after a while."""
+        """Notify this node's watches of a changed table, after a delay."""
         if not self._had_majority:
             return
         for watch in self._watches:

@@ -20,7 +20,7 @@ class Fault:
 
 
 def _node(world: World) -> str:
-    """A node; the master more often than chance would have it."""
+    """Return a random node, with a bias toward the master."""
     if world.random.random() < 0.4:
         holders = [node.node_name for node in world.live() if node.lease.is_held()]
         if holders:
@@ -124,7 +124,7 @@ def split(world: World) -> Fault:
 
 
 def flap(world: World) -> Fault:
-    """A link that comes and goes."""
+    """A link that fails and recovers repeatedly."""
     name = _node(world)
     is_on: list[bool] = []
 

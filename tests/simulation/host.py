@@ -1,6 +1,6 @@
 """One manager node of a simulated world: the product's own parts, wired as `node.assemble` and `node.serve` do.
 
-Real: lease, presence, registry, status board, shared files, drain marks, draining, admission, load report, the agents'
+Real: lease, presence, registry, status table, shared files, drain marks, draining, admission, load report, the agents'
 server with its sessions, and the commands. Not there: sockets, the engine itself, analysis and outputs.
 """
 
@@ -52,7 +52,7 @@ MARKS = AdmissionLimits(engine_away_s=1e9)
 
 
 @dataclass(kw_only=True)
-class Makers:
+class NodeClasses:
     """The classes of a node. A test replaces some by faulty ones, to prove that the checks find the fault."""
 
     lease: Callable[..., Lease] = Lease
@@ -70,7 +70,7 @@ class SocketlessServer(AgentServer):
 
 
 class EventCounter:
-    """Events are counted and nothing else."""
+    """Counts events and discards them."""
 
     def __init__(self) -> None:
         self.received = 0
@@ -83,11 +83,11 @@ class EventCounter:
 
 
 class SimNode:
-    """One life of one node's process."""
+    """One node process, from its start to its end."""
 
     def __init__(
         self, hub: SimHub, name: str, kind: str, life: int, root: Path, clock: SimClock,
-        config: ManagerConfig, makers: Makers, seed: int,
+        config: ManagerConfig, node_classes: NodeClasses, seed: int,
     ) -> None:  # fmt: skip
         self.node_name = name
         self.owner = Owner(name)
@@ -101,8 +101,8 @@ class SimNode:
         entropy = SeededEntropy(seed)
         instance = f"{name}-{life}"
         self.status_table = AgentStatusTable(self.link, name, clock)
-        self.registry = makers.registry(self.link, self.home, clock, entropy, self.status_table.get)
-        self.lease = makers.lease(self.link, clock, instance, is_candidate=kind == "master")
+        self.registry = node_classes.registry(self.link, self.home, clock, entropy, self.status_table.get)
+        self.lease = node_classes.lease(self.link, clock, instance, is_candidate=kind == "master")
         self.shared = SharedFiles(self.link, root, clock, self.lease.is_held, entropy)
         node_info = NodeInfo(
             name=name, instance=instance, type=kind, version="4.14.7", address=f"10.0.0.{name[1:]}",
@@ -110,7 +110,7 @@ class SimNode:
         )  # fmt: skip
         self.presence = Presence(self.link, clock, node_info)
         self.events = EventCounter()
-        self.coordinator = makers.coordinator(
+        self.coordinator = node_classes.coordinator(
             self.link, self.presence, self.registry, self.status_table, self.shared, restricted_nodes, master=None,
             guesses_groups=bool(config.internal.remoted_guess_agent_group),
         )  # fmt: skip
@@ -165,7 +165,7 @@ class SimNode:
         self.coordinator.follow_changes()
 
     async def run(self) -> None:
-        """From start to a regular end, in the order of `node.serve`."""
+        """Start, run and stop the parts in the order of `node.serve`."""
         middle, above = TaskSet("middle"), TaskSet("above")
         stop_middle, stop_above = Stop(), Stop()
         for part in (self.status_table, self.registry, self.lease, self.presence, self.shared, self.drains):
@@ -199,7 +199,7 @@ class SimNode:
         return TcpPeer(self.agents.driver) if self.is_ready and self.agents.listening.is_set() else None
 
     def greeted(self) -> dict[str, TcpPeer]:
-        """Agents that have a session here which was let in."""
+        """Return the agents with an admitted session on this node."""
         return {
             identity: peer
             for identity, peer in self.agents.driver.connections.holders()

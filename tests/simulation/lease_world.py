@@ -1,10 +1,9 @@
 """A cluster of leases on a hand-moved clock, over the engine in memory, with seeded faults.
 
-    python -m tests.simulation.world --seed 17        one run, told step by step
+    python -m tests.simulation.lease_world --seed 17        prints one run
 
-Every run is made of steps of a tenth of a second. Each node has a monotonic clock of its own, which stands still while
-the node is frozen in the sense that its tasks do not run, but goes on underneath: as on a host that was suspended, the
-node finds on waking that time has passed. Wall clocks jump. The engine cuts nodes off, loses answers of writes, and is
+Each step takes a tenth of a second. A frozen node runs no tasks, but its monotonic clock continues.
+Wall clocks jump. The engine cuts nodes off, loses answers of writes, and is
 down as a whole for a while.
 """
 
@@ -23,11 +22,11 @@ from tests.support.memory_fabric import Hub
 STEP_S = 0.1
 RUN_S = 60.0
 CALM_S = 30.0
-"""At the end of each run all faults are healed, and so long everybody has to agree."""
+"""Time for all nodes to agree on a master after the last fault has ended."""
 
 
 class NodeClock:
-    """The world's time as one node has it; sleepers of a frozen node wake late."""
+    """One node's view of the simulated time. Sleeping tasks of a frozen node wake late."""
 
     def __init__(self, world: World, shift_s: float) -> None:
         self._world = world
@@ -50,7 +49,7 @@ class NodeClock:
         await self.alarm(seconds)
 
     def wake(self) -> None:
-        """Lets those run whose time has come."""
+        """Wake the tasks whose deadline has passed."""
         if self.is_frozen:
             return
         due = [pair for pair in self._sleepers if pair[0] <= self._world.now_s]
@@ -75,7 +74,7 @@ class Candidate:
 
 
 @dataclass
-class Told:
+class RunResult:
     """The result of a run. `terms` are (token, node) of each new master, in the order of time."""
 
     faults: list[str] = field(default_factory=list)
@@ -86,7 +85,7 @@ class Told:
 
 
 class World:
-    """`hold_s` and `take_after_s` stand for those of `lease`: a test gives wrong ones to see that they are found."""
+    """The candidates and the engine of one run."""
 
     def __init__(self, seed: int, names: tuple[str, ...] = ("m1", "m2", "m3")) -> None:
         self.now_s = 100.0
@@ -95,11 +94,11 @@ class World:
         self.hub = Hub(self.hub_clock)
         self.names = names
         self.nodes: dict[str, Candidate] = {}
-        self.told = Told()
+        self.told = RunResult()
         self._life = 0
 
     def begin(self, name: str) -> None:
-        """A process of that node begins, new or again."""
+        """Start or restart the node's process."""
         self._life += 1
         clock = NodeClock(self, self.dice.uniform(-3600, 3600))
         lease = Lease(self.hub.link(name), clock, f"life {self._life}", is_candidate=True)
@@ -107,7 +106,7 @@ class World:
         self.nodes[name] = Candidate(name, clock, lease, stop, start(lease.run(stop), name=name))
 
     async def crash(self, name: str) -> None:
-        """The process is gone without a word."""
+        """Kill the node's process without releasing its lease."""
         node = self.nodes.pop(name)
         self.hub.cut(name)
         node.task.cancel()
@@ -115,7 +114,7 @@ class World:
         self.told.faults.append(f"{self.now_s:.1f} {name} crashes")
 
     async def step(self) -> None:
-        """A tenth of a second passes."""
+        """Advance the time by a tenth of a second."""
         self.now_s += STEP_S
         self.hub.expire()
         self.hub_clock.wake()
@@ -137,7 +136,7 @@ class World:
         self.told.without_s = 0.0 if acting else self.told.without_s + STEP_S
 
     async def trouble(self) -> None:
-        """Perhaps one fault, or the end of one."""
+        """Begin or end at most one random fault."""
         dice, name = self.dice, self.dice.choice(self.names)
         node = self.nodes.get(name)
         what = dice.choice(
@@ -169,7 +168,7 @@ class World:
         self.told.faults.append(f"{self.now_s:.1f} {name} {what}")
 
     async def calm(self) -> None:
-        """Everything is healed; after a while all must agree."""
+        """End all faults, and give the nodes time to agree."""
         for name in self.names:
             if name not in self.nodes:
                 self.begin(name)
@@ -182,13 +181,13 @@ class World:
         self.told.agreed = holders.pop() if len(holders) == 1 else None
 
     async def end(self) -> None:
-        """All processes are gone."""
+        """End all processes."""
         for node in self.nodes.values():
             node.task.cancel()
         await asyncio.gather(*(node.task for node in self.nodes.values()), return_exceptions=True)
 
 
-async def _run(seed: int) -> Told:
+async def _run(seed: int) -> RunResult:
     world = World(seed)
     for name in world.names:
         world.hub.link(name)
@@ -204,12 +203,12 @@ async def _run(seed: int) -> Told:
     return world.told
 
 
-def run(seed: int) -> Told:
+def run(seed: int) -> RunResult:
     """One whole run."""
     return asyncio.run(_run(seed))
 
 
-def faults_of(told: Told) -> list[str]:
+def faults_of(told: RunResult) -> list[str]:
     """The violations of a run as texts; empty for a correct run."""
     found = [f"two act at once: {when}" for when in told.both]
     tokens = [token for token, _ in told.terms]
@@ -223,7 +222,7 @@ def faults_of(told: Told) -> list[str]:
 
 
 def main() -> int:
-    """One run by its seed, told."""
+    """Run one seed and print the result."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seed", type=int, required=True)
     told = run(parser.parse_args().seed)

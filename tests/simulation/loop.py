@@ -47,7 +47,7 @@ class Stuck(AssertionError):
 
 
 class SimLoop(asyncio.AbstractEventLoop):
-    """See the module. `after_step` is called with the owner of each step that was taken."""
+    """The event loop with virtual time. It calls `after_step` with the owner of each finished step."""
 
     def __init__(self, seed: int, max_steps: int = 3_000_000) -> None:
         self._random = random.Random(seed)

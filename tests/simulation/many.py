@@ -19,7 +19,7 @@ CHUNK = 25
 
 
 def quiet() -> None:
-    """Worlds end with work in the middle: what Python says about its remains, and the product's log, is of no use."""
+    """Silence the product's log, and Python's warnings about the tasks that a simulation leaves unfinished."""
     logging.disable(logging.CRITICAL)
     warnings.simplefilter("ignore", RuntimeWarning)
     sys.unraisablehook = lambda unraisable: None
@@ -37,7 +37,7 @@ def run_some(first: int, runs: int, fixed: dict[str, Any]) -> tuple[list[str], i
 
 
 def run_many(first: int, runs: int, *, jobs: int = 2, **fixed: Any) -> tuple[list[str], int]:
-    """The same for many, in processes."""
+    """Run many seeds in several processes."""
     pieces = [(start, min(CHUNK, first + runs - start)) for start in range(first, first + runs, CHUNK)]
     told: list[str] = []
     steps = 0

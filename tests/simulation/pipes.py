@@ -13,7 +13,7 @@ RETRY_S = 0.4
 GIVE_UP_AFTER_S = 12.0
 """Time for which the sender's kernel repeats lost bytes; then the connection ends."""
 KEEPALIVE_S = 30.0
-"""An idle end whose peer is gone learns of it after this."""
+"""Time until an idle end notices that its peer is gone."""
 
 
 class Wire:
@@ -142,7 +142,7 @@ class End(asyncio.Transport):
             self.protocol.connection_lost(None)
 
     def reset(self) -> None:
-        """The process of this end died: its kernel says so."""
+        """The process of this end died, so its kernel closes the connection."""
         self.is_open = False
         self._out.clear()
         self._out.append(b"")
@@ -154,7 +154,7 @@ class End(asyncio.Transport):
             self.peer._later(0.0, self.peer.lose)
 
     def vanish(self) -> None:
-        """The host of this end died: nobody says anything."""
+        """The host of this end died, so the peer is not notified."""
         self.is_open = False
         self._out.clear()
 

@@ -1,4 +1,4 @@
-"""The invariants find what they are there to find: each test plants one fault in the product, and some seed shows it."""
+"""Proves that the invariants detect faults: each test plants one fault in the product, and some seed must show it."""
 
 from __future__ import annotations
 
@@ -21,18 +21,18 @@ from garrison.registry.statuses import model as status
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.store import Registry
 from tests.simulation.checks import Violation
-from tests.simulation.host import Makers
+from tests.simulation.host import NodeClasses
 from tests.simulation.world import simulate
 
 WITHIN_SEEDS = 40
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 
-def found(makers: Makers, *, first: int = 1, **fixed: Any) -> str:
+def found(node_classes: NodeClasses, *, first: int = 1, **fixed: Any) -> str:
     """The message of the first seed that shows the fault; empty when none does. `first` is tried before all others."""
     for seed in (first, *range(1, WITHIN_SEEDS + 1)):
         try:
-            simulate(seed, makers=makers, **fixed)
+            simulate(seed, node_classes=node_classes, **fixed)
         except Violation as violation:
             print("SEED", seed)
             return str(violation)
@@ -40,7 +40,7 @@ def found(makers: Makers, *, first: int = 1, **fixed: Any) -> str:
 
 
 class BlindLease(Lease):
-    """Renews and takes without looking at the revision."""
+    """Renews and takes the lease without checking its revision."""
 
     async def _renew(self, bucket: Bucket) -> None:
         began = self._clock.monotonic()
@@ -49,12 +49,12 @@ class BlindLease(Lease):
 
 
 def test_a_lease_without_compare_and_set() -> None:
-    said = found(Makers(lease=BlindLease), kinds=("split", "freeze", "flap", "slow"), first=11)
+    said = found(NodeClasses(lease=BlindLease), kinds=("split", "freeze", "flap", "slow"), first=11)
     assert "act as the master" in said or "token" in said
 
 
 def test_a_holder_that_holds_longer_than_candidates_wait() -> None:
-    said = found(Makers(patches={"garrison.fabric.lease_store:HOLD_S": 30.0}), kinds=("split", "freeze"))
+    said = found(NodeClasses(patches={"garrison.fabric.lease_store:HOLD_S": 30.0}), kinds=("split", "freeze"))
     assert "act as the master" in said
 
 
@@ -70,13 +70,13 @@ class BlindRecordStore(RecordStore):
 
 
 def test_names_that_are_not_claimed() -> None:
-    makers = Makers(patches={"garrison.registry.store:RecordStore": BlindRecordStore})
-    said = found(makers, agents=8, kinds=("slow",))
+    node_classes = NodeClasses(patches={"garrison.registry.store:RecordStore": BlindRecordStore})
+    said = found(node_classes, agents=8, kinds=("slow",))
     assert "have the name" in said or "was given to" in said or "is lost" in said
 
 
 class ForgetfulRegistry(Registry):
-    """Changes groups by what it remembers, whatever stands in the engine."""
+    """Changes groups from its cached record, and ignores the record in the engine."""
 
     async def change_groups(
         self, identity: str, change: Callable[[tuple[str, ...]], tuple[str, ...]]
@@ -87,7 +87,7 @@ class ForgetfulRegistry(Registry):
 
 
 def test_groups_that_are_changed_from_memory() -> None:
-    said = found(Makers(registry=ForgetfulRegistry), tools=60, kinds=("slow", "split"), first=6)
+    said = found(NodeClasses(registry=ForgetfulRegistry), tools=60, kinds=("slow", "split"), first=6)
     assert "was put into" in said or "was taken out of" in said
 
 
@@ -102,8 +102,8 @@ class HastyRecordStore(RecordStore):
 
 
 def test_an_acknowledgement_before_the_engine_has_it() -> None:
-    makers = Makers(patches={"garrison.registry.store:RecordStore": HastyRecordStore})
-    said = found(makers, agents=8, kinds=("lossy", "split", "engines"), first=2)
+    node_classes = NodeClasses(patches={"garrison.registry.store:RecordStore": HastyRecordStore})
+    said = found(node_classes, agents=8, kinds=("lossy", "split", "engines"), first=2)
     assert "is lost" in said or "was given to" in said
 
 
@@ -117,25 +117,25 @@ class TrustingCoordinator(AgentCoordinator):
 
 
 def test_two_nodes_that_serve_one_agent() -> None:
-    assert "serve it" in found(Makers(coordinator=TrustingCoordinator), clones=1, faults=0)
+    assert "serve it" in found(NodeClasses(coordinator=TrustingCoordinator), clones=1, faults=0)
 
 
 class KeepingCoordinator(AgentCoordinator):
-    """Asks before it takes an agent; two that took one while they could not ask both keep it."""
+    """Asks other nodes before it takes an agent, but keeps an agent that two nodes took during a split."""
 
     def status_changed(self, before: AgentStatus | None, after: AgentStatus) -> None: ...
 
 
 def test_two_sessions_that_nobody_ends_after_healing() -> None:
-    assert "serve it" in found(Makers(coordinator=KeepingCoordinator), clones=1, kinds=("split", "slow"))
+    assert "serve it" in found(NodeClasses(coordinator=KeepingCoordinator), clones=1, kinds=("split", "slow"))
 
 
 def test_a_drain_without_a_bound() -> None:
     def all_at_once(view: drain_serve.DrainView, before: drain_serve.DrainState) -> Any:
         return tuple(view.here), before
 
-    makers = Makers(patches={"garrison.cluster.drain.serve:next_batch": all_at_once})
-    assert "agents away within" in found(makers, agents=16, tools=40, workers=0, faults=0, first=6)
+    node_classes = NodeClasses(patches={"garrison.cluster.drain.serve:next_batch": all_at_once})
+    assert "agents away within" in found(node_classes, agents=16, tools=40, workers=0, faults=0, first=6)
 
 
 def test_a_balancer_without_a_bound() -> None:
@@ -143,8 +143,8 @@ def test_a_balancer_without_a_bound() -> None:
         moves = [balance_serve.Move(agent, node) for node in candidates for agent in candidates[node]]
         return balance_serve.BalancePlan(moves=tuple(moves), loads={}, is_balanced=False)
 
-    makers = Makers(patches={"garrison.cluster.balance.serve:plan": everybody})
-    assert "balancing moved" in found(makers, agents=10, faults=1, kinds=("clock",), first=3)
+    node_classes = NodeClasses(patches={"garrison.cluster.balance.serve:plan": everybody})
+    assert "balancing moved" in found(node_classes, agents=10, faults=1, kinds=("clock",), first=3)
 
 
 def test_statuses_that_count_by_the_wall_clock(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -152,9 +152,9 @@ def test_statuses_that_count_by_the_wall_clock(monkeypatch: pytest.MonkeyPatch) 
         return old is None or (new.since, new.session) > (old.since, old.session)
 
     monkeypatch.setattr(status, "outranks", by_time)
-    assert "boards say" in found(Makers(), kinds=("clock", "kill", "host", "split"), clones=0, first=17)
+    assert "boards say" in found(NodeClasses(), kinds=("clock", "kill", "host", "split"), clones=0, first=17)
 
 
 def test_without_a_planted_fault_the_same_worlds_end_well() -> None:
     for seed in range(1, 9):
-        simulate(seed, makers=Makers(), kinds=("split", "freeze", "slow"), clones=1)
+        simulate(seed, node_classes=NodeClasses(), kinds=("split", "freeze", "slow"), clones=1)

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.simulation.host import Makers
+from tests.simulation.host import NodeClasses
 from tests.simulation.many import RUNS, run_some
 from tests.simulation.world import simulate
 
@@ -49,7 +49,9 @@ def test_the_same_seed_gives_the_same_world() -> None:
 
 
 def test_a_failure_names_its_seed() -> None:
-    told, _ = run_some(4, 1, {"makers": Makers(patches={"garrison.registry.view_store:VIEW_EVERY_S": 1e9})})
+    told, _ = run_some(
+        4, 1, {"node_classes": NodeClasses(patches={"garrison.registry.view_store:VIEW_EVERY_S": 1e9})}
+    )
     assert (
         len(told) == 1
         and "client.keys differs" in told[0]

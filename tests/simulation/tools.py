@@ -41,7 +41,7 @@ async def drop_group(world: World, server: str) -> None:
 
 
 async def assign(world: World, server: str) -> None:
-    """A group more for an agent; two tools at a time, on two nodes, now and then."""
+    """Add an agent to a group. Sometimes two tools do this at once on two nodes."""
     ledger = world.ledger
     agents = sorted(ledger.agents)
     if not agents or not ledger.groups:

@@ -36,7 +36,7 @@ from tests.simulation.checks import Ledger, Violation
 from tests.simulation.clocks import SimClock
 from tests.simulation.fabric import Network, SimHub
 from tests.simulation.faults import FAULTS, Fault
-from tests.simulation.host import Makers, SimNode
+from tests.simulation.host import NodeClasses, SimNode
 from tests.simulation.loop import Owner, SimLoop, Stuck
 from tests.simulation.pipes import End, Wire
 from tests.support import questions
@@ -74,11 +74,11 @@ class Plan:
     balances: bool = True
     trouble_s: float = TROUBLE_S
     crash: tuple[int, int] | None = None
-    """(which piece of work, how many steps after its beginning) a node is killed, as by kill -9."""
+    """(number of an action, steps after its start): the moment at which a node is killed."""
 
     @classmethod
     def drawn(cls, random_: random.Random, **fixed: Any) -> Plan:
-        """A plan by chance, apart from what is given."""
+        """Return a random plan; the arguments override its members."""
         drawn = {
             "workers": random_.choice((0, 1, 1, 2)),
             "agents": random_.randrange(3, 8),
@@ -91,7 +91,7 @@ class Plan:
 
 @dataclass
 class Host:
-    """Where a node lives, over all its lives."""
+    """The host of a node, which outlives the node's processes."""
 
     name: str
     kind: str
@@ -103,12 +103,12 @@ class Host:
 
 @dataclass
 class World:
-    """One run. `say` hears what happens, for a person who repeats a seed."""
+    """One run. `say` receives a line for each event, for a person who repeats a seed."""
 
     seed: int
     plan: Plan
     root: Path
-    makers: Makers = field(default_factory=Makers)
+    node_classes: NodeClasses = field(default_factory=NodeClasses)
     say: Callable[[str], None] = lambda text: None
 
     def __post_init__(self) -> None:
@@ -163,7 +163,7 @@ class World:
         return node if node is not None and not node.owner.is_dead else None
 
     def start(self, name: str) -> None:
-        """A new life of the node; its engine, if it is a member, is up again."""
+        """Start a new process of the node, and its engine if it is a member."""
         host = self.hosts[name]
         if self.node(name) is not None:
             return
@@ -185,7 +185,7 @@ class World:
             remotes=(RemoteConfig(connection_overtake_time_s=15),),
         )
         node = SimNode(
-            self.hub, name, host.kind, host.lives, host.root, host.clock, config, self.makers,
+            self.hub, name, host.kind, host.lives, host.root, host.clock, config, self.node_classes,
             self.seed * 1000 + host.lives * 10 + int(name[1:]),
         )  # fmt: skip
         host.node = node
@@ -197,7 +197,7 @@ class World:
         move = node.agents.move
 
         def counted(identity: str, refused_for_s: float) -> bool:
-            # An order of the balancer says how long the agent shall be refused; a drained node needs no such word.
+            # An order of the balancer says how long the agent shall be refused; a drain does not.
             moves = self.balanced if refused_for_s else self.drained
             moves.append((self.now(), node.node_name))
             self._check(checks.moves_are_bounded, self, node.node_name)
@@ -206,7 +206,7 @@ class World:
         node.agents.move = counted  # type: ignore[method-assign]
 
     def kill(self, name: str, *, with_engine: bool = False, is_silent: bool = False) -> None:
-        """The node's process is gone at once; with its engine; without a word to its peers when the host is gone."""
+        """Kill the node's process and its engine. Peers are not notified when the whole host fails."""
         node = self.node(name)
         if node is not None:
             node.is_silent_death = is_silent
@@ -307,14 +307,14 @@ class World:
         self.say(f"{command} {given} at {server}: {outcome!r}")
         return outcome
 
-    # -- the course of a run ----------------------------------------------------------------------------------------
+    # -- the phases of a run ----------------------------------------------------------------------------------------
 
     def run(self, story: Coroutine[Any, Any, None] | None = None) -> None:
         """Run `story`, or the plan's random faults. Raises `Violation` when an invariant does not hold."""
-        with patched({**PATCHES, **self.makers.patches}):
+        with patched({**PATCHES, **self.node_classes.patches}):
             self.loop.run(story or self._course())
         self._raise()
-        # An answer that nobody fetched is none: its asker was killed, or gave up.
+        # An unread result is no failure, because its caller was killed or gave up.
         failures = [failure for failure in self.loop.failures if "future" not in failure]
         if failures:
             raise Violation(f"a task of the product failed: {failures[0]}")
@@ -425,7 +425,7 @@ def _answer(answer: Any, outcome: Any) -> None:
 
 @contextmanager
 def patched(values: dict[str, Any]) -> Iterator[None]:
-    """Module attributes have these values within."""
+    """Set module attributes to these values until the block ends."""
     former = []
     for place, value in values.items():
         module_name, attribute = place.split(":")
@@ -440,12 +440,16 @@ def patched(values: dict[str, Any]) -> Iterator[None]:
 
 
 def simulate(
-    seed: int, *, makers: Makers | None = None, say: Callable[[str], None] | None = None, **fixed: Any
+    seed: int,
+    *,
+    node_classes: NodeClasses | None = None,
+    say: Callable[[str], None] | None = None,
+    **fixed: Any,
 ) -> World:
     """One run; `Violation` names the seed and the plan."""
     plan = Plan.drawn(random.Random(seed), **fixed)
     with tempfile.TemporaryDirectory(prefix="sim", dir=_memory_folder()) as folder:
-        world = World(seed, plan, Path(folder), makers or Makers(), say or (lambda text: None))
+        world = World(seed, plan, Path(folder), node_classes or NodeClasses(), say or (lambda text: None))
         try:
             world.run()
         except (Violation, Stuck) as error:

@@ -33,7 +33,7 @@ FORM = os.environ.get("GARRISON_TEST_OPTIONS", "")
 GARRISON = (sys.executable, "-m", "garrison.cli.main")
 ANSWER_WITHIN_S = 60.0
 ENDS_WITHIN_S = 90.0
-"""A node that finds nobody to take over from it gives its parts up to forty seconds to end."""
+"""A node needs up to forty seconds to stop when no other node takes over its agents."""
 
 PASSING = (
     "The cluster engine is away",
@@ -78,12 +78,12 @@ class NodeProcess:
         os.kill(self.process.pid, number)
 
     def kill(self) -> None:
-        """The node is gone at once, as after kill -9."""
+        """Kill the node with SIGKILL."""
         self.signal(signal.SIGKILL)
         self._reap()
 
     def stop(self) -> None:
-        """The node ends as it does on SIGTERM; nothing when it does not run."""
+        """Stop the node with SIGTERM, if it runs."""
         if self.process is not None and self.process.poll() is None:
             self.signal(signal.SIGTERM)
             self._reap()
@@ -125,7 +125,7 @@ class Cluster:
     def add(
         self, name: str, address: str, kind: str, *more: str, members: tuple[str, ...] | None = None
     ) -> NodeProcess:
-        """A home folder is laid out; the node does not run yet. Without `--identity` in `more` it gets the key."""
+        """Create a node's home folder without starting it. It gets the cluster key unless `more` has `--identity`."""
         home = self.folder / name
         proof = () if "--identity" in more else ("--key", KEY)
         secret = () if "--password" in more else ("--no-password",)
@@ -218,10 +218,10 @@ class Cluster:
     def tool(self, name: str, tool: str, *words: str) -> subprocess.CompletedProcess[str]:
         """A tool of the node's `bin/`."""
         home = self.nodes[name].home
-        deps = {**os.environ, "GARRISON_HOME": str(home)}
+        variables = {**os.environ, "GARRISON_HOME": str(home)}
         return subprocess.run(
             [str(home / "bin" / tool), *words],
-            capture_output=True, text=True, timeout=120, check=False, env=deps,
+            capture_output=True, text=True, timeout=120, check=False, env=variables,
         )  # fmt: skip
 
     def master(self) -> str | None:

@@ -34,7 +34,7 @@ from tests.support.ports import free_ports
 KEY = "0123456789abcdef0123456789abcdef"
 ENDS_WITHIN_S = CONNECTS_WITHIN_S = 90.0
 LONE_ANSWER_WITHIN_S = 30.0
-"""An operation of the product gives up after five seconds, for another member may do better."""
+"""The product ends an operation after five seconds, because another member may answer sooner."""
 
 
 @dataclass

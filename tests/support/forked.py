@@ -1,4 +1,4 @@
-"""`garrison` in processes of its own that find its modules imported: a command costs a tenth of what it does otherwise.
+"""Runs `garrison` in forked processes. They skip the imports, so a command needs a tenth of the usual time.
 
     done = run_garrison(["cluster", "status"], {"GARRISON_HOME": str(home)})     # as subprocess.run with text
     node = Forked(["node", "--home", str(home)], out=log, err=log)               # as subprocess.Popen
@@ -30,7 +30,7 @@ _SERVER.set_forkserver_preload(
 )
 
 
-def _live(words: list[str], out: str, err: str, deps: dict[str, str]) -> None:
+def _live(words: list[str], out: str, err: str, variables: dict[str, str]) -> None:
     """Run the command in the new process."""
     os.setsid()
     for number, path in ((1, out), (2, err)):
@@ -38,7 +38,7 @@ def _live(words: list[str], out: str, err: str, deps: dict[str, str]) -> None:
         os.dup2(file, number)
         os.close(file)
     os.environ.clear()
-    os.environ.update(deps)
+    os.environ.update(variables)
     sys.argv = ["garrison", *words]
     sys.orig_argv = [sys.executable, "-m", "garrison.cli.main", *words]  # a node that restarts runs this
     from garrison.cli.main import run
@@ -52,10 +52,10 @@ class Forked:
     def __init__(
         self, words: Sequence[str], *, out: Path, err: Path, env: Mapping[str, str] | None = None
     ) -> None:
-        deps = {**os.environ, **(env or {})}
+        variables = {**os.environ, **(env or {})}
         self._words = list(words)
         self._process = _SERVER.Process(
-            target=_live, args=(self._words, str(out), str(err), deps), daemon=True
+            target=_live, args=(self._words, str(out), str(err), variables), daemon=True
         )
         self._process.start()
         assert self._process.pid is not None

@@ -1,7 +1,7 @@
 """The cluster engine in memory: several nodes on one hub, for tests without a nats-server.
 
     hub = Hub(clock)
-    link = hub.link("master")        # a garrison.fabric.link.Link
+    link = hub.link("master")        # a garrison.fabric.link.ClusterLink
     hub.cut("master")                # its operations raise EngineAway; is_connected() is False
     hub.heal("master")               # its watches deliver everything again, then CaughtUp
     hub.lose_answers("master", 1)    # the next write is carried out, and raises EngineAway all the same
@@ -206,7 +206,7 @@ def _revision(entry: BucketEntry | None) -> int:
 
 
 class MemoryLink:
-    """One node's link; see `garrison.fabric.link.Link`."""
+    """One node's link; see `garrison.fabric.link.ClusterLink`."""
 
     def __init__(self, hub: Hub, node_name: str) -> None:
         self.node_name = node_name

@@ -1,4 +1,4 @@
-"""A network of its own for a command with fixed addresses, so that two runs of the tests do not meet."""
+"""Runs a command with fixed addresses in its own network namespace, so that two test runs do not collide."""
 
 from __future__ import annotations
 

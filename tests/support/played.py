@@ -11,7 +11,7 @@ P = ParamSpec("P")
 
 
 def played(scene: Callable[P, Coroutine[None, None, None]]) -> Callable[P, None]:
-    """The test that plays `scene`."""
+    """Return a plain test function that runs the coroutine function `scene`."""
 
     @functools.wraps(scene)
     def test(*arguments: P.args, **named: P.kwargs) -> None:

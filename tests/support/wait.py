@@ -1,4 +1,4 @@
-"""Waiting on a condition, with a bound; never on time alone."""
+"""Waits for a condition with a timeout, so that tests need no fixed sleeps."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from garrison.fabric.link import NodeAway
 from garrison.ground.errors import EngineAway, GarrisonError, Refused
 
 NOT_REACHED, NO_ANSWER, NO_MASTER = 3018, 3021, 3023
-"""A node was not reached, or had no time for the question; a table has no leader now, or the cluster no master."""
+"""Temporary failures: a node is unreachable or busy, a table has no leader, or the cluster has no master."""
 
 MAX_PAUSE_S = 0.1
 """Pause between polls. A condition may start a process, so polling without a pause would starve the nodes."""

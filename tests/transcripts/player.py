@@ -20,7 +20,7 @@ from garrison.cluster.keys.rotation_commands import RotationCommands
 from garrison.ground.errors import GarrisonError
 from garrison.registry.model import Agent
 from tests.simulation.agents import ModelAgent
-from tests.simulation.host import Makers, SimNode
+from tests.simulation.host import NodeClasses, SimNode
 from tests.simulation.world import Plan, World
 from tests.support.clock import SeededEntropy
 
@@ -51,8 +51,10 @@ class Story:
     def __init__(self, folder: Path, seed: int) -> None:
         self._free_bytes: dict[Path, int] = {}
         self._keys: dict[str, ClusterKeys] = {}
-        makers = Makers(patches={"garrison.cluster.admission.serve:free_bytes": self._free_bytes.get})
-        self.world = World(seed, Plan(workers=0, agents=0, balances=False), folder, makers)
+        node_classes = NodeClasses(
+            patches={"garrison.cluster.admission.serve:free_bytes": self._free_bytes.get}
+        )
+        self.world = World(seed, Plan(workers=0, agents=0, balances=False), folder, node_classes)
 
     async def begin(self) -> None:
         for name in self.world.hosts:

@@ -25,7 +25,7 @@ SAMPLES: dict[Any, list[m.Message]] = {
     m.ToAcceptor: [
         m.BeginAcceptor(0, "acceptor 1", "/h", RemoteConfig(allowed_ips=("1.2.3.4",)), InternalOptions(), (), ("full",)),
         m.HandOver("why"),
-        m.TurnNewcomersAway("why"),
+        m.RefuseNewAgents("why"),
         m.TakeAgents("why"),
         m.MoveAgents("001", 60.0),
         m.AgentChanged(AGENT),

@@ -102,7 +102,7 @@ class PendingAnswers:
         return again, given_up
 
 
-class After(Enum):
+class ActionAfterReply(Enum):
     """Action of the agent after it sent its answer."""
 
     NOTHING = "nothing"
@@ -115,7 +115,7 @@ class AgentReply:
     """The body of an answer. `lock_s` delays restarts by this time; None changes nothing."""
 
     body: bytes
-    after: After = After.NOTHING
+    after: ActionAfterReply = ActionAfterReply.NOTHING
     lock_s: int | None = None
 
 
@@ -129,7 +129,7 @@ class FileCount:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Collected:
+class CollectorStatistics:
     """Statistics of the log collector between two times, which are local, as `YYYY-MM-DD HH:MM:SS`."""
 
     start: str
@@ -160,7 +160,7 @@ class AgentView:
     internal: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     """`{"agent": {"warn_level": 90, …}, "logcollector": …}`: the internal options in use."""
     state: AgentState
-    collected: tuple[Collected, Collected] | None = None
+    collected: tuple[CollectorStatistics, CollectorStatistics] | None = None
     """(since the start, last interval); None before the first interval ends."""
 
 
@@ -215,9 +215,9 @@ def _agent(command: str, arguments: Sequence[str], view: AgentView) -> bytes:
 
 def _com(command: str, arguments: Sequence[str], view: AgentView) -> AgentReply:
     if command in ("restart", "restart-wazuh"):
-        return AgentReply(b"ok ", After.RESTART)
+        return AgentReply(b"ok ", ActionAfterReply.RESTART)
     if command == "reload":
-        return AgentReply(b"ok ", After.RELOAD)
+        return AgentReply(b"ok ", ActionAfterReply.RELOAD)
     if command == "lock_restart":
         return _lock_restart(arguments)
     if command != "getconfig":
@@ -372,7 +372,7 @@ def state_file(state: AgentState) -> bytes:
     return ("# State file of the agent\n\n" + "\n".join(lines)).encode()
 
 
-def _collected(span: Collected) -> dict[str, object]:
+def _collected(span: CollectorStatistics) -> dict[str, object]:
     files = [
         {
             "location": one.location,

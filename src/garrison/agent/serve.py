@@ -29,7 +29,7 @@ from garrison.agent.connection.session_client import AgentSessionDriver
 from garrison.agent.key_client import KeyClient
 from garrison.agent.load import detect_uname, load_config
 from garrison.agent.log import AgentLog
-from garrison.agent.requests import After, answer
+from garrison.agent.requests import ActionAfterReply, answer
 from garrison.agent.response_serve import Responder
 from garrison.agent.sources.collect import INTERVAL_S, SAVE_S, Collector
 from garrison.agent.sources.queue_server import LocalQueue
@@ -244,9 +244,9 @@ class AgentRun:
         if reply.lock_s is not None:
             self._restart_locked_until = now + reply.lock_s
         self._driver.do(self._driver.session.answered(request.counter, reply.body, now))
-        if reply.after is After.RESTART:
+        if reply.after is ActionAfterReply.RESTART:
             self._order_restart()
-        elif reply.after is After.RELOAD:
+        elif reply.after is ActionAfterReply.RELOAD:
             self._configuration.reload()
 
     def _order_restart(self) -> None:

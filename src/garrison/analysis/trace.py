@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from garrison.analysis.decoders.decode import Attempt, Decoding
+from garrison.analysis.decoders.decode import DecodeAttempt, Decoding
 from garrison.analysis.event import Arrival, Event, Verdict
 from garrison.analysis.patterns.languages import Pattern
 from garrison.analysis.patterns.work_limit import WORK_LIMIT
@@ -130,11 +130,11 @@ class _TracedDecoding(Decoding):
         super().__init__(forest)
         self.trace = Trace()
 
-    def begin(self, event: Event, hits: set[int] | None, follows_byte: bool) -> Attempt:
+    def begin(self, event: Event, hits: set[int] | None, follows_byte: bool) -> DecodeAttempt:
         return _TracedAttempt(event, hits, follows_byte, self.trace)
 
 
-class _TracedAttempt(Attempt):
+class _TracedAttempt(DecodeAttempt):
     __slots__ = ("_trace",)
 
     def __init__(self, event: Event, hits: set[int] | None, follows_byte: bool, trace: Trace) -> None:

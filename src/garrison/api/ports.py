@@ -34,7 +34,7 @@ class AgentsPort(Protocol):
         ...
 
     def index(self) -> AgentIndex:
-        """An index of all live agents for listings. Call it in `HeavyWork`, because it may take long; any thread may
+        """An index of all live agents for listings. Call it in `ThreadPoolPort`, because it may take long; any thread may
         call it."""
         ...
 
@@ -175,7 +175,7 @@ class AlertStreamPort(Protocol):
         ...
 
 
-class HeavyWork(Protocol):
+class ThreadPoolPort(Protocol):
     """Runs long work over many agents outside of the event loop."""
 
     async def __call__(self, work: Callable[[], T]) -> T:
@@ -197,4 +197,4 @@ class Api:
     ruleset: Ruleset
     alerts: SearchPort
     stream: AlertStreamPort
-    thread_pool: HeavyWork
+    thread_pool: ThreadPoolPort

@@ -37,7 +37,7 @@ time of a transfer."""
 log = ProgramAdapter(__name__, "wazuh-remoted")
 
 
-class Pushes:
+class BundleTransfers:
     """The transfers in progress."""
 
     def __init__(self, options: InternalOptions, clock: Clock) -> None:

@@ -91,7 +91,7 @@ class AgentHandover:
         for peer in (*self.peers, *by_datagram):
             self.end(peer)
 
-    def turn_newcomers_away(self, reason: str) -> None:
+    def refuse_new_agents(self, reason: str) -> None:
         """Takes no new agents until `take_agents` with the same reason. Connected agents stay."""
         if reason in self.reasons:
             return

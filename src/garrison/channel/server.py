@@ -128,9 +128,9 @@ class AgentServer:
         """As `AgentHandover.hand_over`."""
         self._handover.hand_over(reason)
 
-    def turn_newcomers_away(self, reason: str) -> None:
-        """As `AgentHandover.turn_newcomers_away`."""
-        self._handover.turn_newcomers_away(reason)
+    def refuse_new_agents(self, reason: str) -> None:
+        """As `AgentHandover.refuse_new_agents`."""
+        self._handover.refuse_new_agents(reason)
 
     def take_agents(self, reason: str) -> None:
         """As `AgentHandover.take_agents`."""

@@ -165,7 +165,7 @@ class SessionDriver:
                 peer.send_clear(data)
             case effects_of.FindAgent():
                 return self.admission.find(peer, effect)
-            case effects_of.Prove():
+            case effects_of.ChallengeAgent():
                 return peer.session.challenge(f"{self._deps.entropy.below(1 << 32):x}")
             case effects_of.Bind(agent=agent):
                 return self.admission.bind(peer, agent)
@@ -175,7 +175,7 @@ class SessionDriver:
                 self.log_line(peer.source, level, text)
             case effects_of.Close():
                 peer.close()
-            case effects_of.KeepaliveCame():
+            case effects_of.KeepaliveReceived():
                 self.reports.keepalive(peer, effect)
             case effects_of.Answered():
                 self._answered(peer, effect)

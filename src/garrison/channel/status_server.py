@@ -5,11 +5,11 @@ Source: spec/agent-channel.md 4, 6.5.
 
 from __future__ import annotations
 
-from garrison.channel.bundle_client import Pushes
+from garrison.channel.bundle_client import BundleTransfers
 from garrison.channel.connection_table import ConnectionTable
 from garrison.channel.peer_server import Peer
 from garrison.channel.ports import AgentServerDependencies
-from garrison.channel.protocol.effects import KeepaliveCame
+from garrison.channel.protocol.effects import KeepaliveReceived
 from garrison.config.model import InternalOptions
 from garrison.ground.errors import GarrisonError
 from garrison.ground.log import ProgramAdapter
@@ -32,7 +32,7 @@ class StatusReporter:
         self._deps = deps
         self._connections = connections
         self._task_set = task_set
-        self._pushes = Pushes(options, deps.clock)
+        self._pushes = BundleTransfers(options, deps.clock)
         self._server_id = deps.entropy.bytes(4).hex()
         self._assigning: set[str] = set()
         self._unanswered: list[Peer] = []
@@ -47,7 +47,7 @@ class StatusReporter:
             peer.name = f"{peer.source}.{self._server_id}.{peer.number}"
         return peer.name
 
-    def keepalive(self, peer: Peer, effect: KeepaliveCame) -> None:
+    def keepalive(self, peer: Peer, effect: KeepaliveReceived) -> None:
         """Answers and reports a keepalive, and pushes the shared files when the agent has old ones."""
         agent = self._deps.keys.agent(effect.agent.id) or effect.agent
         if self.is_batching:

@@ -110,8 +110,8 @@ class ThreeCandidates:
         ]  # fmt: skip
 
         def enrolls() -> bool:
-            deps = {**os.environ, "GARRISON_HOME": str(home)}
-            done = subprocess.run(command, capture_output=True, timeout=TIMEOUT_S, check=False, env=deps)
+            variables = {**os.environ, "GARRISON_HOME": str(home)}
+            done = subprocess.run(command, capture_output=True, timeout=TIMEOUT_S, check=False, env=variables)
             return done.returncode == 0
 
         shutil.copy(self._home(AGENT) / "etc/ossec.conf", home / "etc/ossec.conf")

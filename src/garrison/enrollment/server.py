@@ -74,7 +74,7 @@ refuses agents longer."""
 log = ProgramAdapter(__name__, "wazuh-authd")
 
 
-class Registering(Protocol):
+class EnrollmentRegistry(Protocol):
     """The registry's side of an enrollment."""
 
     async def enroll(self, order: EnrollOrder) -> Agent: ...
@@ -87,7 +87,7 @@ class EnrollmentDependencies:
     """The parts of the node that the server uses. No agent may have the name `host_name`. Agents connect to `address`."""
 
     root: Path
-    registry: Registering
+    registry: EnrollmentRegistry
     group_exists: Callable[[str], bool]
     host_name: str
     clock: Clock

@@ -1,7 +1,7 @@
 """Typed questions between tools, nodes and the API, and the one table of them all. Pure.
 
     @row("drain", Via.MASTER)                          the name on the wire, and the way that the question takes
-    class DrainNode(Question[Drained], frozen=True):   the type of the answer
+    class DrainNode(Question[DrainOutcome], ...):      the type of the answer
         node: Annotated[str, text_limit(128)]          the members with their limits
 
 Both directions are JSON. A member of another type or size is refused. Unknown members are ignored, so that two
@@ -36,7 +36,7 @@ Document = dict[str, Any]
 
 
 def text_limit(max_length: int) -> Meta:
-    """Return the limits of a text: at most so many characters, and no zero byte."""
+    """Return the limits of a text: at most `max_length` characters, and no zero byte."""
     return Meta(max_length=max_length, pattern=r"\A[^\0]*\Z")
 
 

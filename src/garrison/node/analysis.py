@@ -18,7 +18,7 @@ from garrison.pipeline.analyzer_serve import RulesetReloader
 from garrison.pipeline.event_counts_store import HUB, WRITTEN, EventCounts
 from garrison.pipeline.events import EventPipeline
 from garrison.pipeline.response_orders import RuleOrders
-from garrison.pipeline.response_serve import Responding
+from garrison.pipeline.response_serve import ResponseSender
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.search.stream_serve import AlertStream
 from garrison.workers.analyzer.client import AnalyzerClient
@@ -56,7 +56,7 @@ class Analysis:
         has_process: bool,
     ) -> None:
         self._clock = clock
-        self._responding: Responding | None = None
+        self._responding: ResponseSender | None = None
         self._rule_orders: RuleOrders | None = None
         self.process: AnalyzerClient | None = None
         self.ruleset_reloader: RulesetReloader | AnalyzerRuleset
@@ -85,13 +85,13 @@ class Analysis:
         ruleset_reloader.swap = pipeline.swap
         self.ruleset_reloader, self.outputs, self.pipeline = ruleset_reloader, outputs, pipeline
 
-    def connect(self, responding: Responding) -> None:
+    def connect(self, responding: ResponseSender) -> None:
         """Send the active responses that rules order to `responding`."""
         self._responding = responding
         if self.process is not None:
             self.process.give, self.process.ask = responding.take, responding.ask
 
-    def _connected(self) -> Responding:
+    def _connected(self) -> ResponseSender:
         assert self._responding is not None, "events come after `connect`"
         return self._responding
 

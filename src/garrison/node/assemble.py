@@ -24,7 +24,7 @@ from garrison.cluster.journal.commands import JournalCommands
 from garrison.cluster.journal.store import Journal
 from garrison.cluster.keys.cluster_keys import ClusterKeys
 from garrison.cluster.keys.placement_load import Placement, placement_of
-from garrison.cluster.members.own_name_serve import OwnName
+from garrison.cluster.members.own_name_serve import OwnAddressWatch
 from garrison.cluster.members.serve import Membership
 from garrison.cluster.recovery.backup_commands import BackupCommands
 from garrison.cluster.settings.serve import PushedConfig
@@ -65,7 +65,7 @@ from garrison.outputs.serve import OutputSet
 from garrison.pipeline.event_counts_store import EventCounts, KillLoss
 from garrison.pipeline.logtest import LogTestSessions
 from garrison.pipeline.logtest_server import LogTestServer
-from garrison.pipeline.response_serve import Responding, table_of
+from garrison.pipeline.response_serve import ResponseSender, table_of
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
 from garrison.rehearsal.jobs_serve import NodeJobs
@@ -93,9 +93,9 @@ def _make_analysis(node: Node) -> Analysis:
     )
 
 
-def _make_responding(node: Node) -> Responding:
+def _make_responding(node: Node) -> ResponseSender:
     delivery = Delivery(node.link, node.status_table, node.agents)
-    return Responding(node.home.root, delivery, node.status_table, node.clock, node.restart)
+    return ResponseSender(node.home.root, delivery, node.status_table, node.clock, node.restart)
 
 
 def _make_syslog(node: Node) -> list[SyslogServer]:
@@ -183,7 +183,7 @@ class Node:
     acceptor_pool: LazyPart[AcceptorPool | None] = LazyPart(
         lambda node: node.agents if isinstance(node.agents, AcceptorPool) else None
     )
-    responding: LazyPart[Responding] = LazyPart(_make_responding)
+    responding: LazyPart[ResponseSender] = LazyPart(_make_responding)
     config_reload: LazyPart[ConfigReload] = LazyPart(lambda node: ConfigReload(node, node.loaded))
     pushed: LazyPart[PushedConfig] = LazyPart(
         lambda node: PushedConfig(node.link, node.home, node.clock, node.config_reload.apply_pushed)
@@ -197,7 +197,7 @@ class Node:
     admission: LazyPart[Admission | None] = LazyPart(cluster_duties.make_admission)
     draining: LazyPart[Draining] = LazyPart(cluster_duties.make_draining)
     membership: LazyPart[Membership] = LazyPart(cluster_duties.make_membership)
-    own_name: LazyPart[OwnName | None] = LazyPart(cluster_duties.make_own_name)
+    own_name: LazyPart[OwnAddressWatch | None] = LazyPart(cluster_duties.make_own_name)
     balancer: LazyPart[Balancer] = LazyPart(cluster_duties.make_balancer)
     group_faults: LazyPart[GroupFaults] = LazyPart(lambda node: GroupFaults(node.home, node.lease.is_held))
     load: LazyPart[LoadReport] = LazyPart(cluster_duties.make_load_report)

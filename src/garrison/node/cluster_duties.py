@@ -13,7 +13,7 @@ from garrison.cluster.balance.load_serve import LoadReport
 from garrison.cluster.balance.serve import Balancer, BalancerDependencies
 from garrison.cluster.drain.commands import neighbors
 from garrison.cluster.drain.serve import Draining
-from garrison.cluster.members.own_name_serve import OwnName
+from garrison.cluster.members.own_name_serve import OwnAddressWatch
 from garrison.cluster.members.serve import Membership, MembershipDependencies, store_nodes
 from garrison.cluster.status.agent_watch_serve import AgentWatch
 from garrison.cluster.status.old_agents_serve import OldAgents
@@ -91,13 +91,13 @@ async def _use_members(node: Node, wanted: tuple[str, ...]) -> None:
     await store_nodes(node.home, wanted)
 
 
-def make_own_name(node: Node) -> OwnName | None:
+def make_own_name(node: Node) -> OwnAddressWatch | None:
     """Return None unless this node may become a member and is not one yet."""
     placement, bind_address = node.placement, node.config.cluster.bind_addr
     if placement.own is not None or bind_address not in EVERYWHERE or node.is_restricted:
         return None
     find = partial(own_member, placement.members, bind_address)
-    return OwnName(placement.members, find, node.clock, node.restart)
+    return OwnAddressWatch(placement.members, find, node.clock, node.restart)
 
 
 def make_balancer(node: Node) -> Balancer:

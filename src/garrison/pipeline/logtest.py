@@ -87,8 +87,8 @@ def read_request(text: bytes) -> Process | Remove:
 
 def _not_json(text: bytes) -> str:
     place = cjson.fault_position(text)
-    deps = text[max(0, place - 10) : place + 10].decode("utf-8", "replace")
-    return f"(7307): Error parsing JSON in position {place}, ... {deps} ..."
+    excerpt = text[max(0, place - 10) : place + 10].decode("utf-8", "replace")
+    return f"(7307): Error parsing JSON in position {place}, ... {excerpt} ..."
 
 
 def _member(members: Any, name: str) -> Any:

@@ -46,7 +46,7 @@ def table_of(config: RespondingConfig) -> bytes:
     return encode_table((each.name, each.executable, each.timeout_s) for each in config.responses).encode()
 
 
-class Responding:
+class ResponseSender:
     """The orders of one node. `restart` restarts this node, because that is a response too."""
 
     def __init__(

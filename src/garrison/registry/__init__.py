@@ -1,1 +1,1 @@
-"""The agents of the cluster: who they are, their keys and groups, and how they are."""
+"""The agents of the cluster: their names, keys, groups and status."""

@@ -14,7 +14,7 @@ from garrison.ground.entropy import Entropy
 from garrison.ground.errors import Conflict, Refused
 from garrison.registry import model
 from garrison.registry.agent_table import AgentTable
-from garrison.registry.ids import IdSupply
+from garrison.registry.ids import IdAllocator
 from garrison.registry.lookup_store import AgentLookup
 from garrison.registry.model import Agent
 from garrison.registry.record_store import RecordStore
@@ -66,7 +66,7 @@ class DuplicateId(Refused):
     """Another agent has the id."""
 
 
-class StatusOf(Protocol):
+class StatusLookup(Protocol):
     """Returns the status of an agent; None for an agent that never connected."""
 
     def __call__(self, identity: str) -> AgentStatus | None: ...
@@ -82,7 +82,7 @@ class EnrollmentStore:
         records: RecordStore,
         clock: Clock,
         entropy: Entropy,
-        status_of: StatusOf,
+        status_of: StatusLookup,
         turn: Callable[[], tuple[int, int]],
     ) -> None:
         """`turn` returns this node's place among the live nodes, from 0, and their number."""
@@ -93,7 +93,7 @@ class EnrollmentStore:
         self._entropy = entropy
         self._status_of = status_of
         self._turn = turn
-        self._ids = IdSupply()
+        self._ids = IdAllocator()
         self._offers: OrderedDict[str, int] = OrderedDict()
         """Agent id -> revision of its name claim, until the agent has its key."""
 

@@ -17,7 +17,7 @@ TURNS_FOR_S = 2.0
 """Halved: a slow mass enrollment collides more often. Doubled: more gaps between ids."""
 
 
-class IdSupply:
+class IdAllocator:
     """The numbers in use by this node's enrollments, and the unused ones."""
 
     def __init__(self) -> None:

@@ -29,7 +29,7 @@ from garrison.ground.entropy import Entropy
 from garrison.ground.errors import EngineLost, FabricError
 from garrison.ground.tasks import Stop, TaskSet, keep_running
 from garrison.registry.agent_table import AgentTable
-from garrison.registry.enrollment_store import EnrollmentStore, EnrollOrder, StatusOf
+from garrison.registry.enrollment_store import EnrollmentStore, EnrollOrder, StatusLookup
 from garrison.registry.import_store import ImportStore
 from garrison.registry.importing import Groups, ImportPlan, highest, plan_import
 from garrison.registry.keys_view import RegistryView
@@ -55,7 +55,7 @@ class Registry(AgentTable):
         home: Home,
         clock: Clock,
         entropy: Entropy,
-        status_of: StatusOf = lambda identity: None,
+        status_of: StatusLookup = lambda identity: None,
         turn: Callable[[], tuple[int, int]] = lambda: (0, 1),
         gather_s: float = 0.0,
     ) -> None:

@@ -1,6 +1,6 @@
 """Texts for the node's status about shared files that are not written, not shared or not sent. Pure.
 
-Each text has the form "problem: remedy". `cluster.health` splits it at the first colon.
+Each text has the form "problem: remedy". `cluster.status.health` splits it at the first colon.
 """
 
 from __future__ import annotations

@@ -40,7 +40,7 @@ class _PendingEdit:
     last: float
 
 
-class Settling:
+class EditDebouncer:
     """The folders that are being edited. Times are monotonic."""
 
     def __init__(self, quiet_s: float) -> None:

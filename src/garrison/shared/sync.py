@@ -39,7 +39,7 @@ from garrison.shared.manifest import DeleteFile, PublishFile, SharedItem, Step, 
 from garrison.shared.manifest_sync import ManifestSync
 from garrison.shared.planner import SharedPlanner
 from garrison.shared.problem_texts import problem_texts
-from garrison.shared.settling import Settling, group_of
+from garrison.shared.settling import EditDebouncer, group_of
 from garrison.shared.step_store import StepStore, WriteFaults
 
 ROUND_S = 2.0
@@ -95,7 +95,7 @@ class SharedFiles:
         self._compared = asyncio.Event()
         self._listeners: list[Callable[[str], None]] = []
         self._disk = LocalStore(root)
-        self._settling = Settling(quiet_s)
+        self._settling = EditDebouncer(quiet_s)
         self._faults = WriteFaults(self._log)
         self.planner = SharedPlanner()
         self.manifest = ManifestSync(link, clock, entropy, self.planner, self._wake, self._log)

@@ -1,7 +1,8 @@
 """Control messages, in both directions: everything that begins with `#!-`. Pure.
 
-    agent -> manager    Startup  Keepalive  Shutdown  Answer
-    manager -> agent    Ack  Err  Execd  ForceReconnect  Syscheck  DbSync  ScaDump  FileBegin  FileEnd  Request
+    agent -> manager    Startup  Keepalive  Shutdown  AgentAnswer
+    manager -> agent    Ack  ManagerRefusal  Execd  ForceReconnect  Syscheck  DbSync  ScaDump  FileBegin  FileEnd
+                        AgentRequest
 
 Comparisons are exact: `agent ack` without its final space is no ack.
 Source: spec/agent-channel.md 4.1, 7.1; vectors manager-control.json, agent-receive.json.

@@ -223,8 +223,8 @@ class HandOver(Message, frozen=True):
     reason: Text
 
 
-class TurnNewcomersAway(Message, frozen=True):
-    """Call `AgentServer.turn_newcomers_away`."""
+class RefuseNewAgents(Message, frozen=True):
+    """Call `AgentServer.refuse_new_agents`."""
 
     reason: Text
 
@@ -403,7 +403,7 @@ ToAcceptor = (
     Exchange
     | BeginAcceptor
     | HandOver
-    | TurnNewcomersAway
+    | RefuseNewAgents
     | TakeAgents
     | MoveAgents
     | AgentChanged

@@ -312,10 +312,10 @@ def plain(value: Any) -> Any:
     st.binary(max_size=2),
 )
 def test_the_quick_reader_of_json_equals_the_forgiving_one(
-    value: Any, is_ascii: bool, tail: bytes, place: int, peer_log_limit: bytes
+    value: Any, is_ascii: bool, tail: bytes, place: int, noise: bytes
 ) -> None:
     text = json.dumps(value, ensure_ascii=is_ascii).encode("utf-8", "surrogatepass")
-    text = text[:place] + peer_log_limit + text[place:] + tail
+    text = text[:place] + noise + text[place:] + tail
     results = []
     for read in (cjson.parse, cjson.parse_quickly):
         try:

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from garrison.agent.requests import AgentState, AgentView, Collected, FileCount
+from garrison.agent.requests import AgentState, AgentView, CollectorStatistics, FileCount
 from garrison.agent.requests import answer as answer_of_agent
 from garrison.api.agents.statistics import MAX_PAGES, CollectorPages, agent_item
 from garrison.api.http.errors import ApiError
@@ -32,7 +32,7 @@ STATE = AgentState(
 
 def collected(*names: str) -> str:
     """The answer of an agent that reads these files."""
-    span = Collected(
+    span = CollectorStatistics(
         start="2026-11-25 04:00:00",
         end="2026-11-25 04:30:00",
         files=[FileCount(location=name, events=9, bytes=812) for name in names],

@@ -20,7 +20,7 @@ from garrison.channel.protocol.effects import (
     Close,
     Deliver,
     FindAgent,
-    KeepaliveCame,
+    KeepaliveReceived,
     MoreWaiting,
     RefusedVersion,
     ReleasedElsewhere,
@@ -83,7 +83,7 @@ def test_the_first_frame_after_a_startup_is_the_ack_and_events_keep_their_order(
     ack, first, alive, second = session.greeted(True, 0, 5)
     assert ack == SendMessage(control.ACK)
     assert isinstance(first, Deliver) and [event.text for event in first.events] == [b"one", b"two"]
-    assert isinstance(alive, KeepaliveCame) and alive.keepalive.merged_sum == "x"
+    assert isinstance(alive, KeepaliveReceived) and alive.keepalive.merged_sum == "x"
     assert isinstance(second, Deliver)
     assert [(event.location, event.text, event.received_at) for event in second.events] == [
         (b"b:c", b"three", 5)
@@ -189,7 +189,7 @@ def test_a_peer_on_the_wrong_port_is_named_with_the_right_one(data: bytes, told:
     assert told in texts(by_udp.known(None, 0, 0))[0]
 
 
-def test_a_key_in_use_is_refused_by_the_roster_and_by_the_cluster() -> None:
+def test_a_key_in_use_is_refused_by_the_node_and_by_the_cluster() -> None:
     for answers in ((False,), (True, False)):
         session, wire = ChannelSession(RULES, "10.0.0.9"), Wire()
         session.receive(wire(STARTUP), 0, 0)
@@ -242,7 +242,7 @@ def test_control_messages_of_the_vectors() -> None:
             )
             assert not session.closed
         else:
-            assert kinds == [KeepaliveCame]
+            assert kinds == [KeepaliveReceived]
 
 
 def test_messages_that_are_no_events_are_dropped_and_the_connection_stays() -> None:
@@ -287,7 +287,7 @@ def test_any_split_of_a_conversation_gives_the_same_effects(cuts: list[int]) -> 
     for cut in [*cuts, len(stream)]:
         effects += session.receive(stream[:cut], 0, 0)
         stream = stream[cut:]
-    assert [type(effect) for effect in effects] == [Deliver, KeepaliveCame, Deliver, AgentEnded]
+    assert [type(effect) for effect in effects] == [Deliver, KeepaliveReceived, Deliver, AgentEnded]
 
 
 class Holder:
@@ -350,8 +350,10 @@ def test_a_keepalive_in_place_of_a_hello_is_asked_about_first() -> None:
     session.known(WEB, 0, 0)
     assert session.bound(True, 0, 0) == [AdmitAgent(WEB, None, is_hello=False)]
     (alive,) = session.greeted(True, 0, 0)
-    assert isinstance(alive, KeepaliveCame) and session.is_greeted
-    assert [type(effect) for effect in session.receive_datagram(wire(KEEPALIVE)[4:], 0, 0)] == [KeepaliveCame]
+    assert isinstance(alive, KeepaliveReceived) and session.is_greeted
+    assert [type(effect) for effect in session.receive_datagram(wire(KEEPALIVE)[4:], 0, 0)] == [
+        KeepaliveReceived
+    ]
 
 
 def test_over_udp_a_refusal_lets_go_and_the_next_message_asks_again() -> None:

@@ -65,7 +65,7 @@ def test_marks_of_zero_switch_off() -> None:
     assert reasons(NodeCondition(now=1e6, free_bytes=0, engine_away_since=0), nothing, ()) == ()
 
 
-class Doors:
+class FakeServer:
     def __init__(self) -> None:
         self.told: list[str] = []
         self.agents = 5
@@ -73,7 +73,7 @@ class Doors:
     def hand_over(self, reason: str) -> None:
         self.told.append(f"shut: {reason}")
 
-    def turn_newcomers_away(self, reason: str) -> None:
+    def refuse_new_agents(self, reason: str) -> None:
         self.told.append(f"no more: {reason}")
 
     def take_agents(self, reason: str) -> None:
@@ -88,7 +88,7 @@ class Doors:
 
 def test_the_doors_hear_of_each_change_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def play() -> None:
-        clock, server, said = FakeClock(), Doors(), []
+        clock, server, said = FakeClock(), FakeServer(), []
         works, free = [True], [1 << 40]
         monkeypatch.setattr(admission_serve, "free_bytes", lambda folder: free[0])
         admission = Admission(

@@ -15,13 +15,13 @@ from hypothesis import strategies as st
 from garrison.cluster.balance.proxy_conf import (
     STREAM_MODULE,
     BalancedNode,
-    Balancing,
+    BalancerOptions,
     haproxy_conf,
     nginx_conf,
 )
 from garrison.ground.errors import Refused
 
-Make = Callable[[Sequence[BalancedNode], Balancing], str]
+Make = Callable[[Sequence[BalancedNode], BalancerOptions], str]
 
 NODES = [
     BalancedNode(name="worker-1", address="127.0.1.210"),
@@ -30,12 +30,12 @@ NODES = [
 
 
 def test_agents_go_everywhere_and_enrollment_where_it_can() -> None:
-    text = nginx_conf(NODES, Balancing(bind="127.0.1.120"))
+    text = nginx_conf(NODES, BalancerOptions(bind="127.0.1.120"))
     assert text.count("server 127.0.1.210:1514 ") == 1 and text.count("server [2001:db8::2]:1514 ") == 1
     assert text.count("server 127.0.1.210:1515 ") == 1 and "[2001:db8::2]:1515" not in text
     assert "listen 127.0.1.120:1514;" in text and "proxy_protocol on" not in text
-    assert nginx_conf(NODES, Balancing(send_proxy=True)).count("proxy_protocol on;") == 2
-    text = haproxy_conf(NODES, Balancing(send_proxy=True))
+    assert nginx_conf(NODES, BalancerOptions(send_proxy=True)).count("proxy_protocol on;") == 2
+    text = haproxy_conf(NODES, BalancerOptions(send_proxy=True))
     assert "server worker-2 [2001:db8::2]:1514 check inter 3s fall 2 rise 1 send-proxy-v2" in text
     assert text.count(":1515 check inter 3s fall 2 rise 1 send-proxy-v2") == text.count(":1515 check") > 0
     assert "[2001:db8::2]:1515" not in text
@@ -43,7 +43,7 @@ def test_agents_go_everywhere_and_enrollment_where_it_can() -> None:
 
 def test_the_workers_of_nginx_count_a_nodes_connections_together() -> None:
     """Without a zone, each worker process counts the connections alone and chooses another emptiest node."""
-    text = nginx_conf(NODES, Balancing())
+    text = nginx_conf(NODES, BalancerOptions())
     assert "zone garrison_agents" in text and "zone garrison_enrollment" in text
 
 
@@ -51,24 +51,24 @@ def test_the_workers_of_nginx_count_a_nodes_connections_together() -> None:
 @pytest.mark.parametrize(
     ("node", "how"),
     [
-        (BalancedNode(name="a;b", address="10.0.0.1"), Balancing()),
-        (BalancedNode(name="a", address="10.0.0.1;\nx"), Balancing()),
-        (BalancedNode(name="a", address="10.0.0.1"), Balancing(bind="0.0.0.0; }")),
-        (BalancedNode(name="a", address="10.0.0.1"), Balancing(folder=Path("/tmp/x;y"))),
-        (BalancedNode(name="a", address="10.0.0.1"), Balancing(folder=Path("/tmp/x y"))),
-        (BalancedNode(name="a", address="10.0.0.1"), Balancing(folder=Path("/tmp/$x"))),
-        (BalancedNode(name="a", address="10.0.0.1"), Balancing(folder=Path("tmp"))),
-        (BalancedNode(name="a", address="fe80::1%x;}"), Balancing()),
-        (BalancedNode(name="a", address="fe80::1%eth0"), Balancing()),
-        (BalancedNode(name="a", address="::::"), Balancing()),
-        (BalancedNode(name="a\n", address="10.0.0.1"), Balancing()),
-        (BalancedNode(name="a", address="10.0.0.1", agent_port=0), Balancing()),
-        (BalancedNode(name="a", address="10.0.0.1"), Balancing(agent_port=65536)),
-        (BalancedNode(name="a", address="10.0.0.1"), Balancing(agent_port=1515)),
-        (BalancedNode(name="a", address="10.0.0.1"), Balancing(bind="a.example")),
+        (BalancedNode(name="a;b", address="10.0.0.1"), BalancerOptions()),
+        (BalancedNode(name="a", address="10.0.0.1;\nx"), BalancerOptions()),
+        (BalancedNode(name="a", address="10.0.0.1"), BalancerOptions(bind="0.0.0.0; }")),
+        (BalancedNode(name="a", address="10.0.0.1"), BalancerOptions(folder=Path("/tmp/x;y"))),
+        (BalancedNode(name="a", address="10.0.0.1"), BalancerOptions(folder=Path("/tmp/x y"))),
+        (BalancedNode(name="a", address="10.0.0.1"), BalancerOptions(folder=Path("/tmp/$x"))),
+        (BalancedNode(name="a", address="10.0.0.1"), BalancerOptions(folder=Path("tmp"))),
+        (BalancedNode(name="a", address="fe80::1%x;}"), BalancerOptions()),
+        (BalancedNode(name="a", address="fe80::1%eth0"), BalancerOptions()),
+        (BalancedNode(name="a", address="::::"), BalancerOptions()),
+        (BalancedNode(name="a\n", address="10.0.0.1"), BalancerOptions()),
+        (BalancedNode(name="a", address="10.0.0.1", agent_port=0), BalancerOptions()),
+        (BalancedNode(name="a", address="10.0.0.1"), BalancerOptions(agent_port=65536)),
+        (BalancedNode(name="a", address="10.0.0.1"), BalancerOptions(agent_port=1515)),
+        (BalancedNode(name="a", address="10.0.0.1"), BalancerOptions(bind="a.example")),
     ],
 )
-def test_nothing_is_smuggled_in(make: Make, node: BalancedNode, how: Balancing) -> None:
+def test_nothing_is_smuggled_in(make: Make, node: BalancedNode, how: BalancerOptions) -> None:
     with pytest.raises(Refused):
         make([node], how)
 
@@ -76,19 +76,19 @@ def test_nothing_is_smuggled_in(make: Make, node: BalancedNode, how: Balancing) 
 @pytest.mark.parametrize("make", [nginx_conf, haproxy_conf])
 def test_two_nodes_of_one_name_are_refused(make: Make) -> None:
     with pytest.raises(Refused, match="two nodes have the same name"):
-        make([NODES[0], NODES[0]], Balancing())
+        make([NODES[0], NODES[0]], BalancerOptions())
 
 
 @pytest.mark.parametrize("make", [nginx_conf, haproxy_conf])
 def test_a_cluster_where_none_can_enroll_has_no_empty_group(make: Make) -> None:
-    text = make(NODES[1:], Balancing())
+    text = make(NODES[1:], BalancerOptions())
     assert "Enrollment: no node offers it" in text and "1515" not in text
 
 
 @pytest.mark.parametrize("make", [nginx_conf, haproxy_conf])
 def test_a_node_that_is_down_gets_agents_when_it_is_back(make: Make) -> None:
     down = BalancedNode(name="m3", address="10.0.0.3", note="it does not run now", is_down=True)
-    text = make([NODES[0], down, replace(down, name="m4", address="m4.example")], Balancing())
+    text = make([NODES[0], down, replace(down, name="m4", address="m4.example")], BalancerOptions())
     for port in (1514, 1515):
         (line,) = [line for line in text.splitlines() if f"10.0.0.3:{port}" in line]
         assert line.strip().startswith("server ") and line.endswith("it does not run now")
@@ -101,21 +101,21 @@ def test_a_node_that_is_down_gets_agents_when_it_is_back(make: Make) -> None:
 
 def test_haproxy_starts_under_any_limit_on_open_files() -> None:
     """A fixed number above the limit would prevent a start by an ordinary user."""
-    assert "maxconn" not in haproxy_conf(NODES, Balancing())
+    assert "maxconn" not in haproxy_conf(NODES, BalancerOptions())
 
 
 def test_agents_go_to_the_emptiest_node_or_always_to_the_same() -> None:
-    assert "least_conn;" in nginx_conf(NODES, Balancing())
-    assert "hash $remote_addr consistent;" in nginx_conf(NODES, Balancing(hash_by_client=True))
-    assert "balance leastconn" in haproxy_conf(NODES, Balancing())
-    assert "balance source" in haproxy_conf(NODES, Balancing(hash_by_client=True))
+    assert "least_conn;" in nginx_conf(NODES, BalancerOptions())
+    assert "hash $remote_addr consistent;" in nginx_conf(NODES, BalancerOptions(hash_by_client=True))
+    assert "balance leastconn" in haproxy_conf(NODES, BalancerOptions())
+    assert "balance source" in haproxy_conf(NODES, BalancerOptions(hash_by_client=True))
 
 
 @given(st.text(max_size=12), st.text(max_size=12), st.text(max_size=12))
 def test_whatever_a_node_calls_itself_no_line_is_added(name: str, address: str, bind: str) -> None:
-    plain = nginx_conf([BalancedNode(name="a", address="10.0.0.1")], Balancing()).count("\n")
+    plain = nginx_conf([BalancedNode(name="a", address="10.0.0.1")], BalancerOptions()).count("\n")
     try:
-        text = nginx_conf([BalancedNode(name=name, address=address)], Balancing(bind=bind))
+        text = nginx_conf([BalancedNode(name=name, address=address)], BalancerOptions(bind=bind))
     except Refused:
         return
     assert text.count("\n") == plain and text.count("{") == text.count("}") == 6
@@ -123,7 +123,7 @@ def test_whatever_a_node_calls_itself_no_line_is_added(name: str, address: str, 
 
 def test_without_nodes_there_is_nothing_to_balance() -> None:
     with pytest.raises(Refused, match="no node is alive"):
-        nginx_conf([], Balancing())
+        nginx_conf([], BalancerOptions())
 
 
 @pytest.mark.skipif(
@@ -132,13 +132,15 @@ def test_without_nodes_there_is_nothing_to_balance() -> None:
 @pytest.mark.parametrize(
     ("nodes", "how"),
     [
-        (NODES, Balancing(bind="127.0.1.121")),
-        (NODES, Balancing(bind="::1", hash_by_client=True, send_proxy=True)),
-        (NODES[1:], Balancing(bind="127.0.1.121")),
-        ([NODES[0], replace(NODES[1], closed="this node is drained: so it is")], Balancing()),
+        (NODES, BalancerOptions(bind="127.0.1.121")),
+        (NODES, BalancerOptions(bind="::1", hash_by_client=True, send_proxy=True)),
+        (NODES[1:], BalancerOptions(bind="127.0.1.121")),
+        ([NODES[0], replace(NODES[1], closed="this node is drained: so it is")], BalancerOptions()),
     ],
 )
-def test_nginx_takes_the_configuration(nodes: list[BalancedNode], how: Balancing, tmp_path: Path) -> None:
+def test_nginx_takes_the_configuration(
+    nodes: list[BalancedNode], how: BalancerOptions, tmp_path: Path
+) -> None:
     nginx = shutil.which("nginx", path="/usr/sbin:/usr/bin")
     assert nginx is not None
     conf = tmp_path / "nginx.conf"
@@ -152,8 +154,8 @@ def test_nginx_takes_the_configuration(nodes: list[BalancedNode], how: Balancing
 @pytest.mark.skipif(
     shutil.which("haproxy", path="/usr/sbin:/usr/bin") is None, reason="haproxy is not installed"
 )
-@pytest.mark.parametrize("how", [Balancing(), Balancing(hash_by_client=True, send_proxy=True)])
-def test_haproxy_takes_the_configuration(how: Balancing, tmp_path: Path) -> None:
+@pytest.mark.parametrize("how", [BalancerOptions(), BalancerOptions(hash_by_client=True, send_proxy=True)])
+def test_haproxy_takes_the_configuration(how: BalancerOptions, tmp_path: Path) -> None:
     haproxy = shutil.which("haproxy", path="/usr/sbin:/usr/bin")
     assert haproxy is not None
     conf = tmp_path / "haproxy.cfg"
@@ -166,10 +168,10 @@ def test_haproxy_takes_the_configuration(how: Balancing, tmp_path: Path) -> None
 @pytest.mark.parametrize("make", [nginx_conf, haproxy_conf])
 def test_a_node_that_takes_no_agents_stands_there_and_is_not_used(make: Make) -> None:
     nodes = [NODES[0], replace(NODES[1], closed="drained\nlisten evil", can_enroll=True)]
-    text = make(nodes, Balancing())
+    text = make(nodes, BalancerOptions())
     mark = " down;  # worker-2, drained" if make is nginx_conf else " disabled  # drained"
     (line,) = [line for line in text.splitlines() if "[2001:db8::2]:1514" in line]
     assert mark in line and "evil" in line, "a text of another node starts no line of its own"
     assert "[2001:db8::2]:1515" in text and " down" not in text.split("[2001:db8::2]:1515")[1]
     with pytest.raises(Refused, match="worker-1: full; worker-2: drained"):
-        make([replace(NODES[0], closed="full"), replace(NODES[1], closed="drained")], Balancing())
+        make([replace(NODES[0], closed="full"), replace(NODES[1], closed="drained")], BalancerOptions())

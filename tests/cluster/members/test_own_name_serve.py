@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from garrison.cluster.members.own_name_serve import OwnName
+from garrison.cluster.members.own_name_serve import OwnAddressWatch
 from garrison.ground.tasks import Stop, start
 from tests.support.clock import FakeClock
 from tests.support.wait import until
@@ -23,7 +23,7 @@ def test_a_node_becomes_a_member_when_its_name_leads_to_it() -> None:
             nonlocal begun
             begun += 1
 
-        own_name = OwnName(("m1.garrison", "10.0.0.2"), find, clock, restart)
+        own_name = OwnAddressWatch(("m1.garrison", "10.0.0.2"), find, clock, restart)
         running = start(own_name.run(Stop()), name="own name")
 
         async def is_done() -> bool:
@@ -38,7 +38,7 @@ def test_a_node_becomes_a_member_when_its_name_leads_to_it() -> None:
 
 def test_addresses_need_no_second_look() -> None:
     async def scene() -> None:
-        own_name = OwnName(("10.0.0.1", "10.0.0.2"), lambda: "10.0.0.1", FakeClock(), lambda: None)
+        own_name = OwnAddressWatch(("10.0.0.1", "10.0.0.2"), lambda: "10.0.0.1", FakeClock(), lambda: None)
         await asyncio.wait_for(own_name.run(Stop()), 10.0)
 
     asyncio.run(scene())

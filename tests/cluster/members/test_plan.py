@@ -13,8 +13,8 @@ from garrison.cluster.members import plan as members
 from garrison.cluster.members.plan import (
     MemberChange,
     MemberList,
+    RemoveMember,
     Replicate,
-    TakeOut,
     Wait,
     next_step,
     plan_change,
@@ -27,7 +27,7 @@ THREE, FIVE = (A, B, C), (A, B, C, D, E)
 
 
 @dataclass(frozen=True, kw_only=True)
-class Card:
+class FakeNodeInfo:
     name: str
     address: str
     is_member: bool = True
@@ -51,8 +51,8 @@ class Peer:
         return f"id-{self.node}"
 
 
-def node_infos(*addresses: str) -> list[Card]:
-    return [Card(name=f"m{address[-1]}", address=address) for address in addresses]
+def node_infos(*addresses: str) -> list[FakeNodeInfo]:
+    return [FakeNodeInfo(name=f"m{address[-1]}", address=address) for address in addresses]
 
 
 def peers(*names: str, off: tuple[str, ...] = ()) -> list[Peer]:
@@ -126,7 +126,7 @@ def test_what_a_wish_comes_to() -> None:
     ],
 )
 def test_what_is_refused_says_what_to_do(change: MemberChange, present: tuple[str, ...], words: str) -> None:
-    worker = Card(name="w9", address="10.0.0.99", is_member=False)
+    worker = FakeNodeInfo(name="w9", address="10.0.0.99", is_member=False)
     with pytest.raises(Refused, match=words):
         plan_change(change, present, [*node_infos(*FIVE), worker], "m1")
 
@@ -167,10 +167,10 @@ def test_who_is_gone_is_taken_out_one_by_one() -> None:
     gone = peers(*NAMES, off=("m4", "m5"))
     streams = [Stream(name="s", keepers={"m1": True, "m4": False, "m5": False})]
     step = next_step(THREE, node_infos(*THREE), streams, gone)
-    assert isinstance(step, TakeOut) and step.peer.node == "m4"
+    assert isinstance(step, RemoveMember) and step.peer.node == "m4"
     unknown = [*peers(*NAMES), Peer(node="", is_online=False)]
     step = next_step(THREE, node_infos(*THREE), [kept("s", *NAMES)], unknown)
-    assert isinstance(step, TakeOut) and step.peer.node == "", "one that was never seen since a restart"
+    assert isinstance(step, RemoveMember) and step.peer.node == "", "one that was never seen since a restart"
 
 
 def test_how_many_keep_what() -> None:

@@ -14,7 +14,7 @@ from garrison.cluster.settings.versions import (
     MAX_KEPT,
     MAX_KEPT_BYTES,
     NOTHING,
-    Checked,
+    ConfigCheckResult,
     ConfigVersion,
     UsedVersion,
     before,
@@ -30,7 +30,7 @@ from garrison.config.pushed import MAX_BYTES
 from garrison.ground.errors import PeerError
 from garrison.ground.questions import decode
 
-decode_checked = partial(decode, kind=Checked)
+decode_checked = partial(decode, kind=ConfigCheckResult)
 decode_taken = partial(decode, kind=UsedVersion)
 
 

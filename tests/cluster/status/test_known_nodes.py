@@ -70,7 +70,7 @@ def test_no_bytes_are_taken_for_an_entry(text: bytes) -> None:
 
 
 @played
-async def test_a_stopped_node_is_remembered_beyond_its_card_and_without_the_engine(tmp_path: Path) -> None:
+async def test_a_stopped_node_is_remembered_beyond_its_entry_and_without_the_engine(tmp_path: Path) -> None:
     clock = FakeClock()
     hub, stop, gone = Hub(clock), Stop(), Stop()
     copy = tmp_path / "known.json"

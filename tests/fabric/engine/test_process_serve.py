@@ -1,4 +1,4 @@
-"""Real engines: who is let in, what a loss does, and that a child is watched."""
+"""Tests real engines: authentication, the loss of a member, and the supervision of the process."""
 
 from __future__ import annotations
 

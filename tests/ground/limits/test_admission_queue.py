@@ -15,7 +15,7 @@ from garrison.ground.limits.admission_queue import BURST_S, STAY_S, AdmissionQue
 from garrison.ground.limits.rate import RateLimit
 from garrison.registry.model import Agent
 from garrison.wire import control
-from tests.channel.surroundings import WEB, Node, running, scene
+from tests.channel.lab import WEB, Node, running, scene
 from tests.channel.test_hand_over import is_open
 from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until

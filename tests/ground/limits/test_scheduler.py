@@ -9,7 +9,7 @@ from garrison.channel.protocol.session import MAX_STEP_MESSAGES
 from garrison.ground.limits.scheduler import MAX_EVENTS, MIN_TURN, FairScheduler
 from garrison.registry.model import Agent
 from garrison.wire import control
-from tests.channel.surroundings import Node, running, scene
+from tests.channel.lab import Node, running, scene
 from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 

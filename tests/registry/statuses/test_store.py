@@ -1,4 +1,4 @@
-"""The board of agents' status: late reports, jumping clocks, and who is overdue."""
+"""Tests the agents' status table: late reports, jumping clocks, and overdue agents."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class SkewedClock(FakeClock):
         return super().now() + timedelta(seconds=self.off_s)
 
 
-class Boards:
+class StatusTables:
     """Two nodes, a and b; b's clock is an hour behind."""
 
     def __init__(self) -> None:
@@ -57,8 +57,8 @@ class Boards:
 
 
 @asynccontextmanager
-async def boards() -> AsyncIterator[Boards]:
-    pair, stop = Boards(), Stop()
+async def status_tables() -> AsyncIterator[StatusTables]:
+    pair, stop = StatusTables(), Stop()
     tasks = [start(status_table.run(stop), name="board") for status_table in (pair.a, pair.b)]
     try:
         yield pair
@@ -70,7 +70,7 @@ async def boards() -> AsyncIterator[Boards]:
             await task
 
 
-async def on(pair: Boards, node: str) -> None:
+async def on(pair: StatusTables, node: str) -> None:
     async def agreed() -> bool:
         await pair.advance(0.1)
         return all(
@@ -83,7 +83,7 @@ async def on(pair: Boards, node: str) -> None:
 
 @played
 async def test_an_agent_that_moves_to_a_node_whose_clock_is_behind_is_there() -> None:
-    async with boards() as pair:
+    async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         await on(pair, "a")
         pair.b.record_startup("001", "s2", "v4.14.7")
@@ -95,7 +95,7 @@ async def test_an_agent_that_moves_to_a_node_whose_clock_is_behind_is_there() ->
 
 @played
 async def test_a_late_report_of_the_node_it_left_changes_nothing() -> None:
-    async with boards() as pair:
+    async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         await on(pair, "a")
         pair.hub.cut("a")
@@ -113,7 +113,7 @@ async def test_a_late_report_of_the_node_it_left_changes_nothing() -> None:
 
 @played
 async def test_an_agent_that_is_back_before_the_board_knows_of_its_former_life_is_there() -> None:
-    pair, stop = Boards(), Stop()
+    pair, stop = StatusTables(), Stop()
     former = replace(AgentStatus(id="001"), node="a", session="former", epoch=5, state="active")
     await (await pair.hub.link("a").bucket("status")).put("001", encode_status(former))
     pair.a.record_startup("001", "s1", "v4.14.7")
@@ -136,7 +136,7 @@ async def test_an_agent_that_is_back_before_the_board_knows_of_its_former_life_i
 
 @played
 async def test_who_is_silent_is_counted_by_monotonic_time_on_every_node() -> None:
-    async with boards() as pair:
+    async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         pair.a.record_keepalive("001", "s1", ALIVE, synced=True)
         await on(pair, "a")
@@ -159,7 +159,7 @@ async def test_who_is_silent_is_counted_by_monotonic_time_on_every_node() -> Non
 
 @played
 async def test_a_new_board_gives_everybody_the_whole_time() -> None:
-    async with boards() as pair:
+    async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         await on(pair, "a")
         late = AgentStatusTable(pair.hub.link("c"), "c", pair.clock_a)
@@ -176,7 +176,7 @@ async def test_a_new_board_gives_everybody_the_whole_time() -> None:
 
 @played
 async def test_what_is_read_late_on_a_connection_that_the_agent_left_changes_nothing() -> None:
-    async with boards() as pair:
+    async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         await on(pair, "a")
         pair.b.record_startup("001", "s2", "v4.14.7")
@@ -192,7 +192,7 @@ async def test_what_is_read_late_on_a_connection_that_the_agent_left_changes_not
 @played
 async def test_of_two_sessions_that_do_not_know_each_other_the_one_that_is_heard_of_stays() -> None:
     for is_on_a in (True, False):
-        async with boards() as pair:
+        async with status_tables() as pair:
             pair.hub.cut("a")
             pair.a.record_startup("001", "s1", "v4.14.7")
             pair.b.record_startup("001", "s2", "v4.14.7")
@@ -209,7 +209,7 @@ async def test_of_two_sessions_that_do_not_know_each_other_the_one_that_is_heard
 
 @played
 async def test_a_master_marks_only_what_it_judged_and_only_while_it_is_the_master() -> None:
-    async with boards() as pair:
+    async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         pair.a.record_keepalive("001", "s1", ALIVE, synced=False)
         await on(pair, "a")
@@ -227,7 +227,7 @@ async def test_a_master_marks_only_what_it_judged_and_only_while_it_is_the_maste
 
 @played
 async def test_a_node_that_comes_back_tells_how_long_ago_it_heard_of_its_agents() -> None:
-    async with boards() as pair:
+    async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         await on(pair, "a")
         pair.hub.cut("a")
@@ -240,7 +240,7 @@ async def test_a_node_that_comes_back_tells_how_long_ago_it_heard_of_its_agents(
 
 @played
 async def test_a_refused_version_is_no_sign_of_life() -> None:
-    async with boards() as pair:
+    async with status_tables() as pair:
         pair.a.record_startup("001", "s1", "v4.14.7")
         await on(pair, "a")
         await pair.advance(20)
@@ -250,13 +250,13 @@ async def test_a_refused_version_is_no_sign_of_life() -> None:
         assert pair.a.silence_of("001") > 20 and pair.b.silence_of("001") > 20
 
 
-async def stored(pair: Boards) -> AgentStatus:
+async def stored(pair: StatusTables) -> AgentStatus:
     entry = await (await pair.hub.link("z").bucket("status")).get("001")
     assert entry is not None
     return decode_status(entry.value)
 
 
-async def until_active(status_table: AgentStatusTable, pair: Boards) -> None:
+async def until_active(status_table: AgentStatusTable, pair: StatusTables) -> None:
     async def is_active() -> bool:
         await pair.advance(0.1)
         status = status_table.get("001")
@@ -293,7 +293,7 @@ def test_records_of_before_have_no_epoch_and_are_read() -> None:
 
 @played
 async def test_an_agent_that_says_the_same_is_only_seen() -> None:
-    async with boards() as pair:
+    async with status_tables() as pair:
         assert pair.a.record_seen([("001", "s1")]) == ["001"], "nothing stands there yet"
         pair.a.record_startup("001", "s1", "v4.14.7")
         assert pair.a.record_seen([("001", "s1")]) == ["001"], "it has said nothing yet"

@@ -67,7 +67,7 @@ takes."""
 
 @dataclass
 class PlayedAgents:
-    """Agents as a test lays them out."""
+    """Agents that a test prepares."""
 
     manager: AgentRow
     table: dict[str, Agent] = field(default_factory=dict)
@@ -85,7 +85,7 @@ class PlayedAgents:
 
 @dataclass
 class PlayedGroups:
-    """Groups as a test lays them out: name -> file -> content."""
+    """Groups that a test prepares: name -> file -> content."""
 
     folders: dict[str, dict[str, bytes]] = field(
         default_factory=lambda: {"default": {"agent.conf": b"<agent_config/>\n"}}

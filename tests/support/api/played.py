@@ -1,6 +1,6 @@
 """An API that answers some calls as a test wants, and asks the real one for the others.
 
-api = played(lab)                          # of `console_pages.console`
+api = played(lab)                          # of `tests.support.console.pages.console`
 api.answers["GET /x/v1/alerts"] = {...}    # the members of `data`; or a function of the call, an `ApiAnswer`
 api.asked("GET /x/v1/alerts")              # the queries it came with
 """
@@ -60,7 +60,7 @@ def listed(*items: Any, **more: Any) -> dict[str, Any]:
 
 
 def played(lab: Lab) -> PlayedApi:
-    """The console of `lab` calls this from now on."""
+    """Put a `PlayedApi` between the console of `lab` and its API, and return it."""
     api = PlayedApi(lab.console._api)
     lab.console._api = api
     return api

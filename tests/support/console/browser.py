@@ -1,4 +1,4 @@
-"""A real browser before a real console: the distribution's Chromium, driven by Playwright.
+"""A real browser for tests of the console: the distribution's Chromium, driven by Playwright.
 
 with browser() as chromium, visitor(chromium, url, password) as page:
     page.goto(f"{url}/nodes")
@@ -25,7 +25,7 @@ def browser() -> Iterator[Browser]:
     """Chromium without a window; skips the test where none is installed."""
     program = os.environ.get("CHROMIUM") or shutil.which("chromium") or shutil.which("google-chrome")
     if program is None:
-        pytest.skip("no Chromium on this machine: make deps, as root, or name one in CHROMIUM")
+        pytest.skip("no Chromium on this machine: make context, as root, or name one in CHROMIUM")
     with sync_playwright() as driver:
         found = driver.chromium.launch(executable_path=program, args=list(QUIET))
         try:
@@ -45,14 +45,14 @@ def visitor(
     width: int = 1400,
 ) -> Iterator[Page]:
     """Yield a page on which the first administrator is logged in. A script error fails the test."""
-    deps = chromium.new_context(
+    context = chromium.new_context(
         ignore_https_errors=True,
         locale=language,
         color_scheme="dark" if theme == "dark" else "light",
         viewport={"width": width, "height": 900},
     )
-    deps.set_default_timeout(WITHIN_MS)
-    page = deps.new_page()
+    context.set_default_timeout(WITHIN_MS)
+    page = context.new_page()
     faults: list[str] = []
     page.on("pageerror", lambda error: faults.append(str(error)))
     page.on(
@@ -67,7 +67,7 @@ def visitor(
         yield page
         assert not faults, faults
     finally:
-        deps.close()
+        context.close()
 
 
 def barriers(page: Page) -> list[str]:

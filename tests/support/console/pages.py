@@ -42,13 +42,20 @@ class Lab:
         where, _, query = path.partition("?")
         body = urlencode(form or {}, errors="surrogateescape").encode()
         cookie = "; ".join(f"{name}={value}" for name, value in self.cookies.items())
-        deps = {"host": "console", "cookie": cookie, "accept-language": self.language, **(headers or {})}
+        all_headers = {
+            "host": "console",
+            "cookie": cookie,
+            "accept-language": self.language,
+            **(headers or {}),
+        }
 
         async def read(maximum: int) -> bytes:
             assert len(body) <= maximum
             return body
 
-        request = ConsoleRequest(method=method, path=where, query=query, headers=deps, address="192.0.2.50")
+        request = ConsoleRequest(
+            method=method, path=where, query=query, headers=all_headers, address="192.0.2.50"
+        )
         response = await self.console.answer(request, read)
         for name, value in response.headers:
             if name == "Set-Cookie":

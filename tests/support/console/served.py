@@ -41,7 +41,7 @@ class ServedConsole:
 def served_console(
     folder: Path, prepare: Callable[[Lab, PlayedApi], None], host: str = "127.0.0.1"
 ) -> Iterator[ServedConsole]:
-    """Serves without TLS until the block ends. `prepare` lays out what the pages show."""
+    """Serve the console without TLS until the block ends. `prepare` creates the data for the pages."""
     ready, stop = threading.Event(), Stop()
     found: list[ServedConsole] = []
     loops: list[asyncio.AbstractEventLoop] = []

@@ -25,7 +25,7 @@ ENDS_WITHIN_S = 90.0
 
 
 class RoamingAgent:
-    """One agent that sends a numbered line now and then. `knows_reconnect` False makes one of before 4.3."""
+    """An agent that sends numbered lines. Without `knows_reconnect` it behaves like a version before 4.3."""
 
     def __init__(
         self,
@@ -53,7 +53,7 @@ class RoamingAgent:
         self._index = 0
 
     async def run(self, stop: Stop) -> None:
-        """Lives until `stop`."""
+        """Run the agent until `stop`."""
         while not stop.is_set():
             for _ in range(self._tries):
                 if stop.is_set():

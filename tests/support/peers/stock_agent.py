@@ -77,13 +77,13 @@ class StockAgent:
         return await self.receive(within_s)
 
     async def ended(self) -> bool:
-        """True once the manager has closed; what it sent before is passed over."""
+        """Return True once the manager has closed the connection. Earlier messages are discarded."""
         while await self.receive():
             pass
         return True
 
     async def answer(self) -> None:
-        """Answers the next question, as an agent that lives does."""
+        """Answer the manager's next request."""
         question = control.decode_from_manager(await self.receive())
         assert isinstance(question, control.AgentRequest), question
         self.send(control.encode_answer(question.counter, b"ok"))

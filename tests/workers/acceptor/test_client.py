@@ -33,7 +33,7 @@ from garrison.wire.merged import encode_bundle
 from garrison.workers import supervisor as child_serve
 from garrison.workers.acceptor.client import AcceptorPool
 from garrison.workers.messages import ReadLastCounters
-from tests.channel.surroundings import LATE, WEB, Bundle, Node, UdpAgent
+from tests.channel.lab import LATE, WEB, Bundle, Node, UdpAgent
 from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 
@@ -454,7 +454,7 @@ def test_who_is_moved_or_drained_finds_every_door_shut(tmp_path: Path) -> None:
             again = await StockAgent(WEB).connect(hub.port)
             assert b"moved to another node" in await again.hello()
         hub.acceptor_pool.move("001", 0.0)
-        hub.acceptor_pool.turn_newcomers_away("drained")
+        hub.acceptor_pool.refuse_new_agents("drained")
 
         async def is_shut() -> bool:
             try:

@@ -18,7 +18,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from garrison.agent.commands import AgentLogLine
-from garrison.agent.requests import Collected, FileCount
+from garrison.agent.requests import CollectorStatistics, FileCount
 from garrison.agent.sources.command_collect import CommandSource
 from garrison.agent.sources.file_collect import FollowedFile, Owners, read_head
 from garrison.agent.sources.formats import COMMANDS, make_format
@@ -84,7 +84,7 @@ class Collector:
         self._logged: set[str] = set()
         self._without_sources_since: float | None = None
         self._started = deps.clock.now()
-        self._span: tuple[Collected, Collected] | None = None
+        self._span: tuple[CollectorStatistics, CollectorStatistics] | None = None
         self._before: dict[str, tuple[int, int]] = {}
 
     def configure(self, localfiles: tuple[LocalfileConfig, ...]) -> None:
@@ -265,7 +265,7 @@ class Collector:
         """The positions in all files; generations of one path are in order of age."""
         return [one for follow in self._follows.values() for one in follow.positions()]
 
-    def statistics(self) -> tuple[Collected, Collected] | None:
+    def statistics(self) -> tuple[CollectorStatistics, CollectorStatistics] | None:
         """Statistics since the start and of the last complete interval."""
         return self._span
 
@@ -289,8 +289,8 @@ class Collector:
         before = self._span[1].end if self._span else start
         self._before = {name: (events, size) for name, events, size in sources}
         self._span = (
-            Collected(start=start, end=stamp, files=total),
-            Collected(start=before, end=stamp, files=last),
+            CollectorStatistics(start=start, end=stamp, files=total),
+            CollectorStatistics(start=before, end=stamp, files=last),
         )
 
     def close(self) -> None:

@@ -51,9 +51,9 @@ class Decoding:
         root = roots.entered(attempt, event.log, hits)
         return None if root is None else attempt.run(root)
 
-    def begin(self, event: Event, hits: set[int] | None, follows_byte: bool) -> Attempt:
+    def begin(self, event: Event, hits: set[int] | None, follows_byte: bool) -> DecodeAttempt:
         """Return the decoding of one event. `TracingAnalyzer` overrides this to record each step."""
-        return Attempt(event, hits, follows_byte)
+        return DecodeAttempt(event, hits, follows_byte)
 
     def _matching_roots(self, program: bytes) -> Roots:
         found = self._by_program.get(program)
@@ -78,7 +78,7 @@ class Roots:
         self.nodes = nodes
         self._by_first_byte: dict[int, RootChoice] = {}
 
-    def entered(self, attempt: Attempt, log: bytes, hits: set[int] | None) -> DecoderNode | None:
+    def entered(self, attempt: DecodeAttempt, log: bytes, hits: set[int] | None) -> DecoderNode | None:
         """Return the first root that matches; None if no root does. `hits` None tries all of them."""
         nodes = self.nodes
         if hits is None or len(nodes) <= MAX_UNINDEXED:
@@ -137,7 +137,7 @@ class RootChoice:
         return found
 
 
-class Attempt:
+class DecodeAttempt:
     """The decoding of one event. Positions are offsets into the log.
 
     `_left_over` holds the captures of the last PCRE2 pattern. A PCRE2 regex without own groups uses these, as

@@ -20,7 +20,7 @@ from garrison.analysis.patterns.osregex_translation import (
 from garrison.analysis.patterns.pattern import OSREGEX, Pattern
 from garrison.analysis.patterns.work_limit import WORK_LIMIT, SearchGivenUp
 
-Attempt = Callable[[bytes, int], re.Match[bytes] | None]
+DecodeAttempt = Callable[[bytes, int], re.Match[bytes] | None]
 Begin = Callable[[bytes], re.Match[bytes] | None]
 
 
@@ -244,7 +244,7 @@ class SearchPlan:
         self.alternative = alternative
         self.is_exact = translation.is_exact
         self.literal = longest_literal(alternative)
-        self.attempt: Attempt | None = None
+        self.attempt: DecodeAttempt | None = None
         if strict is not None:
             self.attempt = strict.search if translation.is_exact else strict.match
         self.begin: Begin | None = begin.search if begin is not None and not translation.is_exact else None

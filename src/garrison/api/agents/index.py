@@ -36,7 +36,7 @@ from garrison.api.http.listing import ItemTable, ValueCache, order_of
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
 
-StatusOf = Callable[[str], AgentStatus | None]
+StatusLookup = Callable[[str], AgentStatus | None]
 
 _AGENT_FIELDS: Mapping[str, Callable[[Agent], Any]] = {
     "id": attrgetter("id"),
@@ -113,7 +113,7 @@ def _place(agents: Sequence[Agent], identity: str) -> int:
     return bisect_left(agents, (int(identity), identity), key=_order)
 
 
-def agent_index_of(manager: AgentRow, agents: Iterable[Agent], status_of: StatusOf) -> AgentIndex:
+def agent_index_of(manager: AgentRow, agents: Iterable[Agent], status_of: StatusLookup) -> AgentIndex:
     """Build the index of the live agents among `agents`, in any order."""
     live = [manager.agent, *sorted((agent for agent in agents if not agent.removed), key=_order)]
     known: dict[Any, AgentTraits] = {}
@@ -124,7 +124,7 @@ def agent_index_of(manager: AgentRow, agents: Iterable[Agent], status_of: Status
 
 
 def updated_index(
-    index: AgentIndex, ids: Iterable[str], agent_of: Callable[[str], Agent | None], status_of: StatusOf
+    index: AgentIndex, ids: Iterable[str], agent_of: Callable[[str], Agent | None], status_of: StatusLookup
 ) -> AgentIndex:
     """The index after the status or registration of these agents changed."""
     agents, traits, texts, is_same = list(index.agents), list(index.traits), list(index.texts), True
@@ -160,7 +160,7 @@ class IndexRows(ItemTable[AgentRow]):
         self,
         index: AgentIndex,
         places: Sequence[int],
-        status_of: StatusOf,
+        status_of: StatusLookup,
         host_of: Callable[[str], str],
         *,
         is_by_id: bool = True,

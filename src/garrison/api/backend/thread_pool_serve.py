@@ -14,7 +14,7 @@ THREADS = 2
 
 
 class ThreadPool:
-    """Implements `garrison.api.ports.HeavyWork`. Work beyond `THREADS` waits in a queue."""
+    """Implements `garrison.api.ports.ThreadPoolPort`. Work beyond `THREADS` waits in a queue."""
 
     def __init__(self) -> None:
         self._pool = ThreadPoolExecutor(THREADS, thread_name_prefix="api")

@@ -1,7 +1,7 @@
 """The effects of a session, which its driver carries out in order. Pure values.
 
 FindAgent  Bind  AdmitAgent        questions: the session waits for `known`, `bound` or `greeted`
-Prove                              the session waits for `challenge`, then for the agent's answer
+ChallengeAgent                     the session waits for `challenge`, then for the agent's answer
 MoreWaiting                        messages are left: the driver calls `go_on` later
 SendMessage  SendClear  Close      the connection
 All others                         the content of a message
@@ -25,7 +25,7 @@ class FindAgent:
 
 
 @dataclass(frozen=True, slots=True)
-class Prove:
+class ChallengeAgent:
     """The data may be a replay of the agent's traffic. Answer with `challenge` and a random number."""
 
 
@@ -64,7 +64,7 @@ class SendClear:
 
 
 @dataclass(frozen=True, slots=True)
-class KeepaliveCame:
+class KeepaliveReceived:
     """Answer and report a keepalive. A keepalive with the same text as the last one is the same object."""
 
     agent: Agent
@@ -130,12 +130,12 @@ class Close:
 
 Effect = (
     FindAgent
-    | Prove
+    | ChallengeAgent
     | Bind
     | AdmitAgent
     | SendMessage
     | SendClear
-    | KeepaliveCame
+    | KeepaliveReceived
     | RefusedVersion
     | AgentEnded
     | ReleasedElsewhere

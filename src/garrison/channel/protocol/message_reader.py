@@ -17,7 +17,7 @@ from garrison.channel.protocol.effects import (
     ChannelLogLine,
     Deliver,
     Effect,
-    KeepaliveCame,
+    KeepaliveReceived,
     RefusedVersion,
     SendMessage,
 )
@@ -81,17 +81,17 @@ class MessageReader:
     def greeting(self, agent: Agent) -> Effect:
         """The answer to an admitted agent, or its early keepalive, which is answered too."""
         keepalive, self._early_keepalive = self._early_keepalive, None
-        return SendMessage(control.ACK) if keepalive is None else KeepaliveCame(agent, keepalive)
+        return SendMessage(control.ACK) if keepalive is None else KeepaliveReceived(agent, keepalive)
 
     def _read_control(self, agent: Agent, message: bytes, *, is_greeted: bool) -> list[Effect]:
         if is_greeted and self._keepalive is not None and hash(message) == self._keepalive_hash:
-            return [KeepaliveCame(agent, self._keepalive)]  # agents repeat the same keepalive for days
+            return [KeepaliveReceived(agent, self._keepalive)]  # agents repeat the same keepalive for days
         match control.decode_from_agent(message):
             case control.Startup() as startup:
                 return self._read_startup(agent, startup)
             case Keepalive() as keepalive if is_greeted:
                 self._keepalive, self._keepalive_hash = keepalive, hash(message)
-                return [KeepaliveCame(agent, keepalive)]
+                return [KeepaliveReceived(agent, keepalive)]
             case Keepalive() as keepalive:
                 self._early_keepalive = keepalive
                 return [AdmitAgent(agent, None, is_hello=False)]

@@ -2,7 +2,7 @@
 
     receive(data) ──▶ [Effect ...]            the driver carries them out in order
     known(agent), bound(ok), greeted(ok)      its answers to FindAgent, Bind and AdmitAgent
-    challenge(counter)                        its answer to Prove
+    challenge(counter)                        its answer to ChallengeAgent
     turned_away(why)                          another answer to Bind: this node does not serve the agent now
     go_on()                                   its answer to MoreWaiting
 
@@ -24,12 +24,12 @@ from garrison.channel.protocol.effects import (
     AgentEnded,
     Answered,
     Bind,
+    ChallengeAgent,
     ChannelLogLine,
     Close,
     Effect,
     FindAgent,
     MoreWaiting,
-    Prove,
     ReleasedElsewhere,
     SendClear,
     SendMessage,
@@ -225,7 +225,7 @@ class ChannelSession:
         return effects + self._process(now, at)
 
     def challenge(self, counter: str) -> list[Effect]:
-        """The answer to `Prove`: asks the agent a question with this number, which a recording cannot answer."""
+        """The answer to `ChallengeAgent`: asks the agent a question with this number, which a recording cannot answer."""
         assert self._waiting is _Waiting.PROVEN and self._held is not None
         _, opened = self._held
         assert opened is not None
@@ -342,7 +342,7 @@ class ChannelSession:
         self._held = (b"", opened)
         if verdict is not CounterVerdict.ACCEPT and self._rules.asks_on_old_counters:
             self._waiting = _Waiting.PROVEN
-            return [refusals.replayed(agent, self._source), Prove()]
+            return [refusals.replayed(agent, self._source), ChallengeAgent()]
         self._waiting = _Waiting.BOUND
         return [Bind(agent)]
 

@@ -6,7 +6,7 @@ import argparse
 import sys
 from pathlib import Path
 
-from garrison.cluster.balance.proxy_conf import Balancing, haproxy_conf, nginx_conf
+from garrison.cluster.balance.proxy_conf import BalancerOptions, haproxy_conf, nginx_conf
 from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home
 from garrison.cluster.questions.nodes import ListBalancedNodes
 from garrison.ground.errors import Refused
@@ -39,7 +39,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     """Print the configuration."""
-    settings = Balancing(
+    settings = BalancerOptions(
         bind=arguments.bind,
         agent_port=arguments.agent_port,
         enroll_port=arguments.enroll_port,

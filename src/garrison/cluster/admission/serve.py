@@ -28,7 +28,7 @@ class AdmittingServer(Protocol):
 
     def hand_over(self, reason: str) -> None: ...
 
-    def turn_newcomers_away(self, reason: str) -> None: ...
+    def refuse_new_agents(self, reason: str) -> None: ...
 
     def take_agents(self, reason: str) -> None: ...
 
@@ -92,7 +92,7 @@ class Admission:
 
     def _close(self, reason: Reason) -> None:
         if reason in KEEPS_ITS_AGENTS:
-            self._server.turn_newcomers_away(reason.value)
+            self._server.refuse_new_agents(reason.value)
         else:
             self._server.hand_over(reason.value)
 

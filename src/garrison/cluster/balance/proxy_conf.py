@@ -42,7 +42,7 @@ class BalancedNode:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Balancing:
+class BalancerOptions:
     """The options of the balancer.
 
     `folder` is for the pid and log files, so that any user can run the balancer. `load_module` is False for an nginx
@@ -59,7 +59,7 @@ class Balancing:
     folder: Path = Path("/var/run")
 
 
-def _checked(nodes: Sequence[BalancedNode], how: Balancing) -> list[BalancedNode]:
+def _checked(nodes: Sequence[BalancedNode], how: BalancerOptions) -> list[BalancedNode]:
     """Return the nodes; `Refused` when a value cannot stand in a configuration file."""
     if not nodes:
         raise Refused("no node is alive: there is nothing to balance")
@@ -98,7 +98,7 @@ def _at(address: str, port: int) -> str:
     return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
 
-def nginx_conf(nodes: Sequence[BalancedNode], how: Balancing) -> str:
+def nginx_conf(nodes: Sequence[BalancedNode], how: BalancerOptions) -> str:
     """Return a complete `nginx.conf` for `nginx -c FILE`."""
     members = _checked(nodes, how)
     agents = "\n".join(_nginx_server(node, node.agent_port, node.closed) for node in members)
@@ -140,7 +140,7 @@ stream {{
 """
 
 
-def _nginx_enrollment(nodes: list[BalancedNode], how: Balancing) -> str:
+def _nginx_enrollment(nodes: list[BalancedNode], how: BalancerOptions) -> str:
     enrolling = [node for node in nodes if node.can_enroll]
     if not enrolling:
         return "\n    # Enrollment: no node offers it.\n"
@@ -178,7 +178,7 @@ def _comment_sign(node: BalancedNode) -> str:
     return "# " if node.is_down and not is_address(node.address) else ""
 
 
-def haproxy_conf(nodes: Sequence[BalancedNode], how: Balancing) -> str:
+def haproxy_conf(nodes: Sequence[BalancedNode], how: BalancerOptions) -> str:
     """Return a complete `haproxy.cfg` for `haproxy -f FILE`."""
     members = _checked(nodes, how)
     proxy = " send-proxy-v2" if how.send_proxy else ""
@@ -215,7 +215,7 @@ listen garrison_agents
 {_haproxy_enrollment(members, how)}"""
 
 
-def _haproxy_enrollment(nodes: list[BalancedNode], how: Balancing) -> str:
+def _haproxy_enrollment(nodes: list[BalancedNode], how: BalancerOptions) -> str:
     enrolling = [node for node in nodes if node.can_enroll]
     if not enrolling:
         return "\n# Enrollment: no node offers it.\n"

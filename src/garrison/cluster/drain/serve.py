@@ -22,7 +22,7 @@ MAX_NAMED = 20
 """Missing agents that are named in the progress. Halved, fewer can be looked up; doubled, the answer is longer."""
 
 
-class Movable(Protocol):
+class DrainableServer(Protocol):
     """The agents' server, as far as a drain uses it."""
 
     def connected_ids(self) -> list[str]: ...
@@ -40,7 +40,7 @@ class Draining:
     def __init__(
         self,
         marks: DrainMarks,
-        agents: Movable | None,
+        agents: DrainableServer | None,
         clock: Clock,
         *,
         node_of: Callable[[str], str | None],

@@ -22,7 +22,7 @@ MAX_PAUSE_S = 20.0
 cluster lacks this member for longer."""
 
 
-class OwnName:
+class OwnAddressWatch:
     """Restarts the node when `find` returns its entry of `<nodes>`. `find` returns None for no entry, and may block."""
 
     def __init__(

@@ -212,7 +212,7 @@ class Replicate:
 
 
 @dataclass(frozen=True, slots=True)
-class TakeOut:
+class RemoveMember:
     """Remove the member from the engine's own list."""
 
     peer: EnginePeer
@@ -225,7 +225,7 @@ class Wait:
     why: str
 
 
-Step = Replicate | TakeOut | Wait
+Step = Replicate | RemoveMember | Wait
 
 
 def next_step(
@@ -271,7 +271,7 @@ def _stray_step(
         return Wait(f"the engine of {running[0].node or running[0].id} still runs")
     if any(not whole for stream in streams for node, whole in stream.keepers.items() if node in members):
         return Wait("the data of members is being copied")
-    return TakeOut(strays[0])
+    return RemoveMember(strays[0])
 
 
 def _is_settled(stream: EngineStream, members: set[str], target: int) -> bool:

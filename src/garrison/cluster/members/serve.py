@@ -10,7 +10,7 @@ from typing import Protocol
 
 from garrison.cluster.keys.cluster_keys import ClusterKeys
 from garrison.cluster.members import plan as members
-from garrison.cluster.members.plan import BUCKET, KEY, Addresses, MemberList, Replicate, TakeOut, Wait
+from garrison.cluster.members.plan import BUCKET, KEY, Addresses, MemberList, RemoveMember, Replicate, Wait
 from garrison.config.home import Home
 from garrison.config.load import load_manager
 from garrison.config.nodes_edit import with_nodes
@@ -192,7 +192,7 @@ class Membership:
             return None
         return await deps.peers.all(member, credentials.authorities.nodes, credentials.files)
 
-    async def _take_step(self, step: Replicate | TakeOut) -> None:
+    async def _take_step(self, step: Replicate | RemoveMember) -> None:
         deps, credentials = self._deps, self._deps.cluster_keys.credentials
         if not deps.lease.is_held():
             return

@@ -8,7 +8,13 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from garrison.cluster.drift.compare import Drift, NodeSettings
-from garrison.cluster.settings.versions import MAX_MESSAGE, Checked, ConfigVersion, PushedText, UsedVersion
+from garrison.cluster.settings.versions import (
+    MAX_MESSAGE,
+    ConfigCheckResult,
+    ConfigVersion,
+    PushedText,
+    UsedVersion,
+)
 from garrison.ground.questions import Name, PlainNames, Question, SignedQuestion, Via, row, text_limit
 
 CHECKED_WITHIN_S = 15.0
@@ -60,7 +66,7 @@ class StoreConfig(PushConfig, frozen=True):
 
 
 @row("config_check", Via.CALL, CHECKED_WITHIN_S)
-class CheckConfig(Question[Checked], frozen=True):
+class CheckConfig(Question[ConfigCheckResult], frozen=True):
     """Return the faults that the text for all nodes and the asked node's `own` text would have there."""
 
     text: PushedText

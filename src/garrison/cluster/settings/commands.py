@@ -35,7 +35,7 @@ from garrison.cluster.settings.versions import (
     MAX_NODES,
     MAX_TOGETHER,
     NOTHING,
-    Checked,
+    ConfigCheckResult,
     ConfigVersion,
     UsedVersion,
     before,
@@ -193,11 +193,11 @@ class ConfigCommands:
             if answer.needs_restart
         }
 
-    async def _check_on(self, node: str, wanted: ConfigVersion) -> Checked:
+    async def _check_on(self, node: str, wanted: ConfigVersion) -> ConfigCheckResult:
         try:
             return await self._deps.dispatcher.ask(node, CheckConfig(wanted.text, wanted.nodes.get(node, "")))
         except (FabricError, Refused) as error:
-            return Checked(faults=(f"it did not check the configuration: {error}",))
+            return ConfigCheckResult(faults=(f"it did not check the configuration: {error}",))
 
     async def _write(self, versions: list[ConfigVersion], wanted: ConfigVersion) -> ConfigVersion:
         """Store the next version, and remove versions beyond the limits."""
@@ -284,7 +284,7 @@ class ConfigCommands:
     # -- every node --------------------------------------------------------------------------------------------------
 
     @handler
-    async def _check(self, asked: CheckConfig) -> Checked:
+    async def _check(self, asked: CheckConfig) -> ConfigCheckResult:
         node = self._deps.link.node_name
         candidate = replace(NOTHING, text=asked.text, nodes={node: asked.own})
         try:
@@ -293,14 +293,14 @@ class ConfigCommands:
         except ConfigError as error:
             faults = tuple(str(fault) for fault in error.faults if not fault.is_warning)
         if faults:
-            return Checked(faults=tuple(fault[:1000] for fault in faults[:50]))
+            return ConfigCheckResult(faults=tuple(fault[:1000] for fault in faults[:50]))
         names = ("global_", "rule_test", "auth")
         needs = [
             name.rstrip("_")
             for name in names
             if getattr(loaded.config, name) != getattr(self._deps.config, name)
         ]
-        return Checked(faults=(), needs_restart=tuple(needs))
+        return ConfigCheckResult(faults=(), needs_restart=tuple(needs))
 
     def _ruleset_faults(self, loaded: Loaded[ManagerConfig]) -> tuple[str, ...]:
         """Return the faults that the texts would add to the ruleset."""

@@ -68,7 +68,7 @@ NOTHING = ConfigVersion(number=0, text="", who="", at=0.0)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Checked:
+class ConfigCheckResult:
     """A node's check of a text: the faults, and the sections that need a restart."""
 
     faults: Annotated[tuple[_Reason, ...], Meta(max_length=50)]

@@ -1,1 +1,1 @@
-"""The pages, a module a topic. Each has `places()`: what it answers."""
+"""The pages, one module for each topic. `routes()` of a module returns the paths that it serves."""

@@ -38,7 +38,7 @@ later."""
 
 
 class GatewayLink(EngineLink):
-    """See `garrison.fabric.link.Link`."""
+    """See `garrison.fabric.link.ClusterLink`."""
 
     def _refusal_text(self) -> str:
         return (
@@ -72,7 +72,7 @@ class GatewayLink(EngineLink):
     ) -> A:
         """The gateway's answer. Raises the error in the answer; `EngineAway` without a gateway."""
         session, command = self.session(), TABLE[type(question)].name
-        subject = messages.gate_subject(self.node_name, gateway, command)
+        subject = messages.gateway_subject(self.node_name, gateway, command)
         with session.operation(f"requesting {command} from the gateway"):
             message = await session.client.request(subject, encode(question), timeout=within_s)
         try:

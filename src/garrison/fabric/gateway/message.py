@@ -55,7 +55,7 @@ _KINDS: tuple[tuple[str, type[Exception]], ...] = (
 )
 
 
-def gate_subject(node: str, gateway: str, command: str) -> str:
+def gateway_subject(node: str, gateway: str, command: str) -> str:
     """The subject for requests of `node` to `gateway` (a node's name, or ANY)."""
     return f"gate.{escape(node)}.{gateway if gateway == ANY else escape(gateway)}.{command}"
 

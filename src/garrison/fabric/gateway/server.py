@@ -63,7 +63,7 @@ class Gateway:
         self._clock = clock
         self._entropy = entropy
         self._watched: dict[str, _Watched] = {}
-        self._task_set = TaskSet("gate")
+        self._task_set = TaskSet("gateway")
         self._stop = Stop()
         self._asked: Counter[str] = Counter()
         self._log_limit = RateLimit(burst=3, per_s=1 / 60)
@@ -151,7 +151,7 @@ class Gateway:
         if (watched := self._watched.get(name)) is None:
             watched = self._watched[name] = _Watched(GatewayTable(self._entropy.bytes(8).hex()))
             duty = keep_running(
-                self._clock, partial(self._follow, name, watched), self._stop, name=f"gate: {name}"
+                self._clock, partial(self._follow, name, watched), self._stop, name=f"gateway: {name}"
             )
             self._task_set.start(duty, name=name)
         await self._wait(watched.is_caught_up)

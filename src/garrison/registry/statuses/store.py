@@ -1,7 +1,7 @@
 """The status of every agent, in memory, and this node's reports about its own agents.
 
 Each status belongs to a session: one connection of an agent to one node. A report about a later session replaces one
-about an earlier session (see `status`). `status_sync` exchanges the reports with the other nodes. `status_marks_store`
+about an earlier session (see `model`). `sync` exchanges the reports with the other nodes. `marks_store`
 has the master's corrections.
 
 Each node counts by its own monotonic clock how long an agent has been silent, and tells the others this duration. A new

@@ -232,10 +232,10 @@ class AcceptorPool:
             self._shut[reason] = True
             self._send_to_all(messages.HandOver(reason))
 
-    def turn_newcomers_away(self, reason: str) -> None:
+    def refuse_new_agents(self, reason: str) -> None:
         if reason not in self._shut:
             self._shut[reason] = False
-            self._send_to_all(messages.TurnNewcomersAway(reason))
+            self._send_to_all(messages.RefuseNewAgents(reason))
 
     def take_agents(self, reason: str) -> None:
         if self._shut.pop(reason, None) is not None:

@@ -83,7 +83,7 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
         for reason in begin.handed_over:
             server.hand_over(reason)
         for reason in begin.shut:
-            server.turn_newcomers_away(reason)
+            server.refuse_new_agents(reason)
         task_set = TaskSet("acceptor")
         task_set.start(self._send_figures(server), name="figures")
         task_set.start(self._send_once_open(server), name="opened")
@@ -156,8 +156,8 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
         match message:
             case messages.HandOver(reason=reason):
                 server.hand_over(reason)
-            case messages.TurnNewcomersAway(reason=reason):
-                server.turn_newcomers_away(reason)
+            case messages.RefuseNewAgents(reason=reason):
+                server.refuse_new_agents(reason)
             case messages.TakeAgents(reason=reason):
                 server.take_agents(reason)
             case messages.MoveAgents(identity=identity, refused_for_s=refused_for_s):

@@ -1,4 +1,4 @@
-"""Nodes with an issued identity against a real engine: what they get through the gate, and what they do not."""
+"""Tests the rights of restricted nodes against a real engine and gateway."""
 
 from __future__ import annotations
 
@@ -39,13 +39,13 @@ OTHER = RestrictedNode(id="00112233445566bb", node="w2", role="worker", issued_a
 
 
 async def as_it_is(node: str, before: BucketEntry | None, value: bytes) -> bytes:
-    """Every status may be written: `registry.claims` has its own tests."""
+    """Every status may be written: `registry.statuses.claims` has its own tests."""
     return value
 
 
 @asynccontextmanager
 async def trusted(member: Member, name: str = "one") -> AsyncIterator[tuple[EngineLink, RestrictedNodeStore]]:
-    """A node that holds the key, with its gate open."""
+    """A node that holds the cluster key and runs a gateway."""
     clock, entropy = SystemClock(), SystemEntropy()
     link = EngineLink(
         name,
