@@ -61,6 +61,44 @@ def test_decisions_that_the_code_names_exist() -> None:
     assert [found for found in named if not (ROOT / "docs/decisions" / found[1]).is_file()] == []
 
 
+def test_dotted_names_in_docstrings_exist() -> None:
+    """A name such as `garrison.fabric.link.Bucket` must lead to a module, and to a word in it."""
+    named = {
+        name
+        for folder in (SOURCE, ROOT / "tests")
+        for path in folder.rglob("*.py")
+        for name in re.findall(r"`garrison\.(\w+\.[\w.]+)`", path.read_text("utf-8"))
+    }
+    assert len(named) > 10
+    assert sorted(name for name in named if not is_defined(name)) == []
+
+
+def is_defined(name: str) -> bool:
+    path, words = SOURCE, name.split(".")
+    while words and path.is_dir():
+        path /= words.pop(0)
+    module = path.with_suffix(".py")
+    return path.is_dir() or (
+        module.is_file() and set(words) <= set(re.findall(r"\w+", module.read_text("utf-8")))
+    )
+
+
+def test_commands_inside_sentences_exist(capsys: pytest.CaptureFixture[str]) -> None:
+    """A sentence may leave out arguments, so the test looks for its options in the command's help."""
+    inline = re.compile(r"`garrison ((?:[a-z][a-z-]*(?: |(?=`)))+)([^`\n]*)`")
+    pages = [page for page in PAGES if page.name != "CONTRIBUTING.md"]  # its recipes invent a command
+    commands = {found for page in pages for found in inline.findall(page.read_text("utf-8"))}
+    assert len(commands) > 40
+    parser, wrong = cli.make_parser(), []
+    for words, rest in sorted(commands):
+        with pytest.raises(SystemExit) as end:
+            parser.parse_args([*words.split(), "--help"])
+        known = set(re.findall(r"--[a-z-]+", capsys.readouterr().out))
+        if end.value.code or set(re.findall(r"--[a-z-]+", rest)) - known:
+            wrong.append(words + rest)
+    assert wrong == []
+
+
 def test_source_files_that_pages_name_exist() -> None:
     """A path begins at the root of the repository or at `src/garrison`."""
     named = {
