@@ -92,7 +92,7 @@ def test_a_start_with_a_broken_file_goes_on_with_the_last_good_copy(home: Path) 
     store = store_of(home)
     program = store.first(CONFIG)
     assert ids(program) == [1, 100001]
-    assert "local_rules.xml" in store.fault and "the last good copy of the ruleset judges" in store.fault
+    assert "local_rules.xml" in store.fault and "the last good copy of the ruleset is used" in store.fault
     raised = ManagerConfig(
         ruleset=CONFIG.ruleset, alerts=AlertsConfig(log_alert_level=9, email_alert_level=9)
     )
@@ -107,7 +107,9 @@ def test_the_very_first_start_leaves_the_broken_file_out(home: Path) -> None:
     mend(home, BROKEN)
     store = store_of(home)
     assert ids(store.first(CONFIG)) == [1]
-    assert "rules and decoders of etc/rules/local_rules.xml are left out until it is mended" in store.fault
+    assert (
+        "rules and decoders of etc/rules/local_rules.xml are left out until the error is fixed" in store.fault
+    )
 
 
 @pytest.mark.parametrize(

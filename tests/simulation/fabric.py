@@ -1,4 +1,4 @@
-"""The cluster engine of a simulated world: the double of `tests/support/memory_fabric` behind a network that fails.
+"""The cluster engine of a simulated world: the double of `tests/support/memory_fabric.py` behind a network that fails.
 
 Every operation is a request that travels to the engine, is carried out there or not, and an answer that travels back or
 not; the node waits OPERATION_TIMEOUT_S for it and then raises `EngineAway`, whatever became of the request. So a write

@@ -153,7 +153,9 @@ class AgentAdmission:
         if self._unidentified.may_hold(peer, held_bytes):
             return True
         self._host.log_line(
-            peer.source, logging.WARNING, f"Peer {peer.source} sends too much before it is known."
+            peer.source,
+            logging.WARNING,
+            f"Peer {peer.source} sends too much data before it is authenticated.",
         )
         peer.abort()
         return False

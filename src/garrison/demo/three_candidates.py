@@ -30,7 +30,7 @@ class ThreeCandidates:
     def play(self) -> None:
         """Run the step."""
         stage = self.stage
-        stage.step("The master dies, another takes its office")
+        stage.step("The master dies, another node takes over")
         self._start()
         _, master = self._agreed(list(ADDRESSES))
         others = [name for name in ADDRESSES if name != master]

@@ -44,7 +44,7 @@ class PasswordFile:
         if stamp != self._stamp:
             text = self._path.read_text("utf-8", "replace").split("\n", 1)[0].rstrip("\r")
             if not text:
-                found, expected = "no password", "a first line that is one"
+                found, expected = "no password", "a password in the first line"
                 raise ConfigError([Fault(path=str(self._path), line=1, found=found, expected=expected)])
             self._password, self._stamp = text, stamp
         return self._password

@@ -151,7 +151,9 @@ class EngineConnection:
             log.warning("No connection to the cluster engine at %s: %s", member, error)
 
     def _refusal_text(self) -> str:
-        return "the cluster does not let this node in: <key> and <name> in its <cluster> must be those of the members"
+        return (
+            "the cluster rejects this node: <key> and <name> in its <cluster> must equal those of the members"
+        )
 
     def _use(self, session: EngineSession) -> None:
         self._session = session
@@ -191,7 +193,7 @@ class EngineConnection:
     def session(self) -> EngineSession:
         """The present session; `EngineAway` while no member is reached."""
         if self._session is None or self._session.lost.is_set():
-            raise EngineAway("no member of the cluster engine is reached")
+            raise EngineAway("no member of the cluster engine is reachable")
         return self._session
 
     def client(self) -> Client:

@@ -107,7 +107,7 @@ class EnginePeers:
         except (ValueError, AttributeError):
             done = False
         if not done:
-            raise FabricError(f"the engine did not take out the member {peer.node or peer.id}")
+            raise FabricError(f"the engine did not remove the member {peer.node or peer.id}")
 
     async def _ask(self, session: EngineSession, subject: str, question: Mapping[str, Any]) -> bytes:
         with session.operation(f"asking {subject}"):

@@ -66,7 +66,7 @@ def decode_table_id(text: bytes) -> TableId:
     values = decode(text, Document)
     found, replaced = values.get("table", ""), values.get("replaces", [])
     if not isinstance(replaced, list) or len(replaced) > MAX_REPLACED:
-        raise PeerError("a table's id replaces too many")
+        raise PeerError("a table's id lists too many former ids")
     if not all(
         isinstance(each, str) and _ID.fullmatch(each) for each in [*([found] if found else []), *replaced]
     ):
@@ -101,9 +101,7 @@ async def renew_table(bucket: Bucket, key: str, lost: set[str], entropy: Entropy
     while True:
         entry = await bucket.get(key)
         if entry is None:
-            raise EngineAway(
-                "no master has filled the cluster engine yet: give the command again in a minute"
-            )
+            raise EngineAway("no master has filled the cluster engine yet: run the command again in a minute")
         table = renewed(decode_table_id(entry.value), lost, entropy)
         try:
             await bucket.update(key, encode_table_id(table), entry.revision)

@@ -121,7 +121,7 @@ class EventPipeline:
         if count := self._slow.due(state.unfinished, self._now):
             log.warning(
                 "%d events took too long: part of their patterns counted as not matching. "
-                "garrison logtest --explain shows which pattern a log keeps busy.",
+                "garrison logtest --explain shows which pattern is slow for a log.",
                 count,
             )
         if count := self._refused.due(state.modules.refused, self._now):

@@ -84,12 +84,12 @@ class RulesetStore:
             except RuleError:
                 log.error("The last good copy of the ruleset does not load any more")
             else:
-                self.fault = f"{fault}; the last good copy of the ruleset judges until it is mended"
+                self.fault = f"{fault}; the last good copy of the ruleset is used until the error is fixed"
                 log.error("%s", self.fault)
                 return program
         rest = compile_usable(source)
         self.fault = (
-            f"{fault}; rules and decoders of {_listed(rest.left_out)} are left out until it is mended"
+            f"{fault}; rules and decoders of {_listed(rest.left_out)} are left out until the error is fixed"
         )
         log.error("%s", self.fault)
         return rest.program

@@ -137,7 +137,7 @@ class _Planner:
         if holder is not None and holder.removed:
             return (
                 f"id {entry.id} belonged to the removed agent '{holder.name}'",
-                "an id that was never given",
+                "an id that was never used",
             )
         if holder is not None:
             return f"id {entry.id} belongs to agent '{holder.name}'", "another id, or remove that agent first"

@@ -50,7 +50,7 @@ async def write_back(bucket: Bucket, snapshot: Sequence[Agent]) -> RecoveryPlan:
             tries += 1
             if tries == MAX_TRIES:
                 raise EngineAway(
-                    f"the agents are not all restored yet, give the command again: {error}"
+                    f"the agents are not all restored yet, run the command again: {error}"
                 ) from error
             log.info("Restoring agents continues: %s", error)
             await asyncio.sleep(0)

@@ -86,7 +86,7 @@ def decode_groups(text: bytes, path: str) -> dict[str, list[str]]:
     except (ValueError, RecursionError) as error:
         raise StoreError(path, "it is not JSON") from error
     if not isinstance(groups, dict) or not all(map(_are_groups, groups.values())):
-        raise StoreError(path, f"it is no object of agents with at most {MAX_GROUPS} groups each")
+        raise StoreError(path, f"it is not a JSON object of agents with at most {MAX_GROUPS} groups each")
     return groups
 
 

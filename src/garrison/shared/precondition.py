@@ -32,7 +32,7 @@ def wanted_by(headers: Mapping[str, str]) -> tuple[str, ...]:
     """
     match, none_match = headers.get("if-match"), headers.get("if-none-match")
     if none_match is not None and none_match.strip() != "*":
-        raise ValueError("If-None-Match can be * alone here")
+        raise ValueError("If-None-Match supports only * here")
     if match is None:
         return () if none_match is None else (ABSENT,)
     if none_match is not None:

@@ -24,8 +24,8 @@ def problem_texts(
     texts = []
     for found, what, remedy in (
         (unwritten, "shared files are not up to date on this node", "make their folder writable"),
-        (left_out, "files in the shared folders are not shared", "mend them or move them away"),
-        (unsent, "group files are not sent to agents", "mend them or move them away"),
+        (left_out, "files in the shared folders are not shared", "fix them or move them away"),
+        (unsent, "group files are not sent to agents", "fix them or move them away"),
     ):
         for reason, paths in _by_reason(found).items():
             texts.append(f"{what} ({_named(paths)}; {_clause(reason)}): {remedy}")

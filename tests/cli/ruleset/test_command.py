@@ -70,7 +70,7 @@ def test_lines_with_a_decoder_get_only_a_rule(lines: list[str], condition: str) 
         (["red apple", "blue sky"], [], "share no word"),
         ([LOGINS[0], "25.11. gate shop: refused"], [], "No syslog header was found"),
         (LOGINS, ["--id", "200104"], "exists already"),
-        (LOGINS, ["--home", "nowhere"], "is no home folder"),
+        (LOGINS, ["--home", "nowhere"], "is not a home folder"),
     ],
 )
 def test_wrong_input_writes_nothing(lines: list[str], more: list[str], error: str, capsys: Output) -> None:

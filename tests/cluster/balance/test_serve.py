@@ -236,7 +236,7 @@ def test_a_node_that_does_not_obey_is_no_disaster(caplog: pytest.LogCaptureFixtu
         world.start()
         await world.live(30)
         assert "a did not move agents: nobody answers" in caplog.text
-        assert world.outcome.startswith("no agent could be asked to go") and world.counts() == {
+        assert world.outcome.startswith("no agent could be asked to move") and world.counts() == {
             "a": 30,
             "b": 0,
         }
@@ -244,7 +244,7 @@ def test_a_node_that_does_not_obey_is_no_disaster(caplog: pytest.LogCaptureFixtu
     play(scene())
 
 
-def test_a_master_that_loses_its_office_stops() -> None:
+def test_a_master_that_loses_its_lease_stops() -> None:
     async def scene() -> None:
         world = World({"a": 60, "b": 0})
         await world.steady()

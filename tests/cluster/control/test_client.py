@@ -20,7 +20,7 @@ from tests.support.questions import filled
 
 
 def test_a_folder_that_is_no_home_and_a_node_that_does_not_run(tmp_path: Path) -> None:
-    with pytest.raises(NotRunning, match="is no home folder of a node: give --home, or set GARRISON_HOME"):
+    with pytest.raises(NotRunning, match="is not a home folder of a node: give --home, or set GARRISON_HOME"):
         exchange(tmp_path, "status")
     (tmp_path / "etc").mkdir()
     (tmp_path / "etc/ossec.conf").touch()

@@ -118,7 +118,7 @@ def test_what_a_wish_comes_to() -> None:
     [
         (MemberChange(leave=("m3",)), THREE, "2 members cannot form a majority"),
         (MemberChange(leave=("m1",)), FIVE, "m1 is the master now: garrison cluster step-down first"),
-        (MemberChange(leave=("w9",)), FIVE, "w9 is no member of the engine"),
+        (MemberChange(leave=("w9",)), FIVE, "w9 is not an engine member"),
         (MemberChange(leave=("nobody",)), FIVE, "No member 'nobody'"),
         (MemberChange(join=("a b",)), THREE, "'a b' is not an address"),
         (MemberChange(join=(D, E)), (A,), "garrison backup FILE"),

@@ -35,7 +35,7 @@ def terms(nodes: Cluster, at: str) -> list[tuple[str, str, str]]:
     return [(term["node"], term["how"], term["former"]) for term in told]
 
 
-def offices(nodes: Cluster, at: str) -> list[tuple[str, str]]:
+def listed_terms(nodes: Cluster, at: str) -> list[tuple[str, str]]:
     """Return the masters with the kind of each change. A node that lost the lease on a busy host and took it again
     counts once."""
     rows = [(node, how) for node, how, _ in terms(nodes, at)]
@@ -83,7 +83,7 @@ def test_planned_changes_lose_no_request(nodes: Cluster) -> None:
             what=f"{name} has every group that was acknowledged",
         )
     expected = [(third, "free"), (others[1], "handed over"), (first, "free")]
-    nodes.wait(lambda: offices(nodes, first)[:3] == expected, what="the journal of terms")
+    nodes.wait(lambda: listed_terms(nodes, first)[:3] == expected, what="the journal of terms")
 
 
 def test_a_lost_master_is_replaced_and_comes_back_as_a_worker(nodes: Cluster) -> None:

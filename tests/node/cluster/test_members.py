@@ -91,7 +91,7 @@ async def _leave(nodes: Cluster) -> None:
         assert code == 1 and "is the master now: garrison cluster step-down first" in fault
         await asyncio.to_thread(nodes.promote, "m1")
     code, _, fault = await garrison(nodes, "m1", "cluster", "leave", "w1")
-    assert code == 1 and "w1 is no member of the engine" in fault
+    assert code == 1 and "w1 is not an engine member" in fault
     code, said, fault = await garrison(nodes, "m2", "cluster", "leave", "m4", "m5")
     assert code == 0 and "Done: 3 members; 1 of them may fail." in said, said + fault
     assert "m4 becomes a worker" in said

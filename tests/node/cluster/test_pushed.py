@@ -273,11 +273,11 @@ def test_only_the_master_writes(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         check = world["n2"].commands._check
 
-        async def loses_office(data: bytes) -> bytes:
+        async def loses_lease(data: bytes) -> bytes:
             world.master = "n2"
             return encode(await check(decode(data, CheckConfig)))
 
-        world.hub.link("n2").serve("config_check", loses_office)
+        world.hub.link("n2").serve("config_check", loses_lease)
         assert (await world["n3"].push(SEVEN))["version"] == 1
         assert [version.number for version in await world.versions()] == [1], "n1 wrote nothing"
 

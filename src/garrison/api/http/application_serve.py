@@ -113,7 +113,7 @@ class Application:
     async def _answered(self, head: RequestHead, read_body: ReadBody) -> ApiReply:
         found, parts = self._route(head)
         if head.headers.get("expect", "100-continue").lower() != "100-continue":
-            raise ApiError(417, "the only expectation that is met is 100-continue")
+            raise ApiError(417, "the Expect header supports only 100-continue")
         if found.path in (LOG_IN, RUN_AS) and head.method != "DELETE":
             return await self._log_in(found, head, read_body)
         caller = await self._caller(found, head)

@@ -219,14 +219,14 @@ _REMEDIES = """
 1014 look at garrison cluster status, then ask again
 1015 wait until the agent has connected once
 1020 look whether logs/ossec.log is there and can be read
-1101 run garrison check-config on the node and mend what it names
+1101 run garrison check-config on the node and fix the errors that it lists
 1102 use one of the sections that GET /manager/configuration shows
 1103 ask for the section without a field to see its fields
 1104 ask with raw=true for the file as it is
 1106 add the section to etc/ossec.conf, or ask for another one
 1112 send the whole file as the body
 1113 check the file with POST /x/v1/validate, which names line and column
-1115 run garrison check-config on the node and mend what it names
+1115 run garrison check-config on the node and fix the errors that it lists
 1116 use a component that the node or agent has
 1117 look whether the component runs, then ask again
 1118 ask again, and look into the agent's log when it goes on
@@ -298,11 +298,11 @@ _REMEDIES = """
 1905 set overwrite=true to replace it
 1906 list the files that are there, and check the name
 1907 check the rights of the file on the master
-1908 mend what the message names, then check again
+1908 fix the error in the message, then check again
 1910 send a Content-Type header
 1911 save the file as UTF-8
 1912 send the whole file as the body
-1914 mend what the message names, then reload again
+1914 fix the error in the message, then reload again
 2003 use a smaller number
 3013 add a <cluster> section to etc/ossec.conf
 3021 ask again with wait_for_complete=true

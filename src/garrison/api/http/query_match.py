@@ -167,7 +167,7 @@ def instant(text: str) -> datetime:
         found = datetime.fromisoformat(text)
     except ValueError:
         raise failure(
-            1412, f"'{text[:40]}' is no date; write 2026-03-01, 2026-03-01T08:15:30Z or 7d"
+            1412, f"'{text[:40]}' is not a date; write 2026-03-01, 2026-03-01T08:15:30Z or 7d"
         ) from None
     return found.replace(tzinfo=UTC) if found.tzinfo is None else found.astimezone(UTC)
 

@@ -151,9 +151,17 @@ def _of_outputs(outputs: Sequence[OutputStatus]) -> list[Metric]:
     return [
         metric("up", "Whether the last try of an output worked.", lambda each: each.state != "failing"),
         metric("lag_seconds", "Age of the oldest alert that is not delivered.", lambda each: each.lag_s),
-        metric("lag_bytes", "Bytes of the alert files from that alert on.", lambda each: each.lag_bytes),
+        metric(
+            "lag_bytes",
+            "Bytes of the alert files that an output has not delivered.",
+            lambda each: each.lag_bytes,
+        ),
         metric("delivered_total", "Alerts that the destination accepted.", lambda each: each.delivered),
-        metric("dead_letters_total", "Alerts that it refused for good.", lambda each: each.refused),
+        metric(
+            "dead_letters_total",
+            "Alerts that the destination refused permanently.",
+            lambda each: each.refused,
+        ),
         metric("failures_total", "Tries that failed and are repeated.", lambda each: each.failures),
     ]
 

@@ -102,7 +102,7 @@ async def play(run: BenchmarkRun) -> None:
     run.follower.begin()
     await run.sleep(2.0)
     if not run.sees_alerts:
-        run.result.problems.append("no alert file to follow (--alerts): what arrived is not known")
+        run.result.problems.append("no alert file to follow (--alerts): losses cannot be counted")
     steps = []
     for rate in rates:
         step = await _step(run, rate)
@@ -117,7 +117,7 @@ async def play(run: BenchmarkRun) -> None:
 
 def _step_text(step: RateStep) -> str:
     return (
-        f"  {step.wished:,.0f}/s wished: {step.sent:,.0f}/s sent, {step.lost} lost, p99 {step.p99_s * 1000:,.0f} ms, "
+        f"  {step.wished:,.0f}/s requested: {step.sent:,.0f}/s sent, {step.lost} lost, p99 {step.p99_s * 1000:,.0f} ms, "
         f"{step.cpu_s / max(1, step.events) * 1e6:.0f} us an event, {'held' if step.is_held else 'not held'}"
     )
 

@@ -173,7 +173,9 @@ class ChannelSession:
             if self._rules.is_udp:
                 return []
             return self._end(
-                ChannelLogLine(logging.WARNING, f"Peer {self._source} sends too much before it is known.")
+                ChannelLogLine(
+                    logging.WARNING, f"Peer {self._source} sends too much data before it is authenticated."
+                )
             )
         self._queued_bytes = queued
         self._backlog += envelopes
@@ -225,7 +227,7 @@ class ChannelSession:
         return effects + self._process(now, at)
 
     def challenge(self, counter: str) -> list[Effect]:
-        """The answer to `ChallengeAgent`: asks the agent a question with this number, which a recording cannot answer."""
+        """The answer to `ChallengeAgent`: sends a request with this number, which a recording cannot answer."""
         assert self._waiting is _Waiting.PROVEN and self._held is not None
         _, opened = self._held
         assert opened is not None

@@ -72,7 +72,7 @@ def _source(options: argparse.Namespace, folder: Path) -> Source:
     """Return the installed ruleset with the rules and decoders of `folder`."""
     home = find_home(options.home)
     if options.home and not (home / "etc/ossec.conf").is_file():
-        raise StoreError(str(home), "is no home folder: etc/ossec.conf is missing")
+        raise StoreError(str(home), "is not a home folder: etc/ossec.conf is missing")
     paths = (*folder.glob("decoders/*.xml"), *folder.glob("rules/*.xml"))
     return _extended(installed_source(home), {str(path): path.read_bytes() for path in paths})
 

@@ -65,7 +65,7 @@ def _checked(nodes: Sequence[BalancedNode], how: BalancerOptions) -> list[Balanc
         raise Refused("no node is alive: there is nothing to balance")
     for node in nodes:
         if not _NAME.fullmatch(node.name) or not _is_plain_host(node.address):
-            raise Refused("a node's name or address cannot stand in a balancer's configuration")
+            raise Refused("a node's name or address cannot be used in a balancer's configuration")
     if all(node.closed for node in nodes):
         summary = "; ".join(f"{node.name}: {printable(node.closed)}" for node in nodes)
         raise Refused(f"no node takes agents now: {summary}")
@@ -81,11 +81,11 @@ def _checked(nodes: Sequence[BalancedNode], how: BalancerOptions) -> list[Balanc
     if how.agent_port == how.enroll_port:
         raise Refused("agents and enrollment need two different ports")
     if not is_address(how.bind) or "%" in how.bind:
-        raise Refused(f"'{printable(how.bind, 60)}' is no address to listen on")
+        raise Refused(f"'{printable(how.bind, 60)}' is not an address to listen on")
     if not how.folder.is_absolute() or not all(
         char.isalnum() or char in _FOLDER_SIGNS for char in str(how.folder)
     ):
-        raise Refused("the folder's name cannot stand in a balancer's configuration")
+        raise Refused("the folder's name cannot be used in a balancer's configuration")
     return list(nodes)
 
 

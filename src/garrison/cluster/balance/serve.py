@@ -130,7 +130,7 @@ class Balancer:
         if self._requested is None or not self._state.unhelpful:
             return
         if not batch.size:
-            self._finish("no agent could be asked to go: see logs/ossec.log of the master")
+            self._finish("no agent could be asked to move: see logs/ossec.log of the master")
         elif self._state.unhelpful >= MAX_UNHELPFUL:
             self._finish(f"moving agents does not bring the nodes closer: of the last {batch.size} {summary}")
         else:

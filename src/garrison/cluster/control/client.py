@@ -106,7 +106,7 @@ def _why_silent(home: Path, error: OSError) -> str:
     if isinstance(error, PermissionError):
         return f"{home / SOCKET}: {error.strerror}: ask as the user of the node, or as root"
     if not (home / "etc/ossec.conf").exists():
-        return f"{home} is no home folder of a node: give --home, or set GARRISON_HOME"
+        return f"{home} is not a home folder of a node: give --home, or set GARRISON_HOME"
     return f"the node of {home} does not run here: {home}/bin/garrison-control start"
 
 

@@ -37,15 +37,15 @@ MAY_DIFFER: tuple[tuple[re.Pattern[str], str], ...] = tuple(
             r"cluster/(?:key|identity)",
             "an issued identity takes the place of the key; keys themselves must be equal",
         ),
-        (r"cluster/engine_path", "where the engine's program lies on this host"),
+        (r"cluster/engine_path", "the path of the engine's program depends on the host"),
         (r"(?:remote(?:\[\d+\])?|auth)/(?:local_ip|ipv6)", "an address of this host"),
-        (r"auth/ssl_(?:manager_cert|manager_key|agent_ca)", "where files lie on this host"),
+        (r"auth/ssl_(?:manager_cert|manager_key|agent_ca)", "file paths depend on the host"),
         (r"auth/(?:port|disabled|remote_enrollment)", "where agents enroll"),
         (
             r"remote(?:\[\d+\])?/(?:allowed-ips|denied-ips|port|protocol|connection|proxy_.*)(?:\[[^/]*\])?",
             "what this node listens to",
         ),
-        (r"labels(?:\[\d+\])?/label.*", "what alerts say of this node"),
+        (r"labels(?:\[\d+\])?/label.*", "it describes this node in alerts"),
         (r"history.*", "each node has its own disk and copies"),
         (r"localfile.*", "what this host reads"),
         (

@@ -124,7 +124,7 @@ class ClusterKeys:
         self._write_other_key(f"old {self._key}\nnew {key}\n")
         self._write_conf(self._key, key)
         self._set(key, self._key, is_new=False)
-        log.info("This node shows the cluster's new key")
+        log.info("This node uses the cluster's new key")
 
     def forget(self) -> None:
         """Accept only the key that this node shows, and soon close connections that use the former one."""

@@ -83,7 +83,7 @@ class IdentityCommands:
                 f"{node} has an identity already: give --replace to revoke it and issue a new one", 1000
             )
         if len(self._restricted_nodes.all()) >= MAX_ISSUED:
-            raise Refused(f"{MAX_ISSUED} identities are good now: revoke those that are not needed", 1000)
+            raise Refused(f"{MAX_ISSUED} identities are valid now: revoke those that are not needed", 1000)
         identity = RestrictedNode(
             id=self._entropy.bytes(8).hex(),
             node=node,

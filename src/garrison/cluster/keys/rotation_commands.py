@@ -89,7 +89,7 @@ class RotationCommands:
         late = await self._step(UseKey(key), nodes)
         if late:
             raise Refused(
-                f"Both keys are trusted now, but not every node shows the new one: {_reasons(late)}. "
+                f"Both keys are trusted now, but not every node uses the new one: {_reasons(late)}. "
                 "Solve this and run the command again to continue",
                 1000,
             )

@@ -50,9 +50,9 @@ def decode_list(text: bytes) -> MemberList:
     found = decode_record(text, MemberList)
     for addresses in (*found.former, found.members):
         if not 1 <= len(addresses) <= MAX_MEMBERS or len(addresses) == 2:
-            raise PeerError("a list of members of another length")
+            raise PeerError("the list of members has an invalid length")
         if not all(map(is_host, addresses)) or len(set(addresses)) != len(addresses):
-            raise PeerError("a list of members that are no addresses")
+            raise PeerError("the list of members holds an invalid address")
     return found
 
 
@@ -167,7 +167,7 @@ def _member_of(word: str, present: Addresses, node_infos: Sequence[NodeInfo]) ->
             if node_info.address in present:
                 return node_info.address
             raise Refused(
-                f"{word} is no member of the engine, so nothing has to be changed for it: drain it, stop it, and if it "
+                f"{word} is not an engine member, so nothing has to be changed for it: drain it, stop it, and if it "
                 "has an issued identity, revoke that",
                 1000,
             )

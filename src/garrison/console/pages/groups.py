@@ -105,7 +105,7 @@ async def save(visit: Visit, *, is_first: bool = True) -> Outcome:
     now = await _saved(visit)
     theirs = draft_of_file(now or b"")
     if theirs is None:
-        fault = ApiFault(409, "what is saved now is no UTF-8: this editor would destroy it")
+        fault = ApiFault(409, "the saved file is not UTF-8, so this editor would damage it")
         return await _editor(visit, draft, await _findings(visit, draft), refusal=fault, status=409)
     if theirs.started != draft.started and theirs.text != draft.text:
         return await _both(visit, draft, theirs)

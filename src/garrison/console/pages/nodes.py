@@ -96,5 +96,5 @@ async def act(visit: Visit) -> Redirect:
         await visit.do("PUT", "/cluster/analysisd/reload", nodes_list=name)
         visit.notify(message("%(node)s has reloaded its rules.", node=name))
     else:
-        raise ApiFault(404, f"nothing of a node is called '{what}'")
+        raise ApiFault(404, f"a node has no action '{what}'")
     return Redirect(back)

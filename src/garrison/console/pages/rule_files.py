@@ -192,7 +192,7 @@ async def save(visit: Visit, *, is_first: bool = True) -> Outcome:
     content = await file.content()
     saved = draft_of_file(content or b"")
     if saved is None:
-        destroyed = _fault("what is saved now is no UTF-8: this editor would destroy it")
+        destroyed = _fault("the saved file is not UTF-8, so this editor would damage it")
         return file.page(draft, faults=[destroyed])
     if saved.started != draft.started:
         both, other = merge_drafts(draft, saved)

@@ -185,7 +185,7 @@ class StatusSync:
             log.warning("Status of %s ignored: %s", printable(entry.key), error.reason)
             return
         if status.id != entry.key:
-            log.warning("Status of %s ignored: it is of another agent", printable(entry.key))
+            log.warning("Status of %s ignored: it belongs to another agent", printable(entry.key))
             return
         table.revisions[status.id] = max(entry.revision, table.revisions.get(status.id, 0))
         before = table.by_id.get(status.id)

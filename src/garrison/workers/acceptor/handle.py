@@ -125,7 +125,7 @@ class AcceptorEvents:
                 for stream in streams:
                     await stream.inlet.closed.wait()
         except TimeoutError:
-            log.error("The last events of acceptors found no room before the end and are lost.")
+            log.error("The last events of acceptors are lost, because the queue was full at shutdown.")
         for stream in streams:
             await stream.inlet.end()
         await self._task_set.end()

@@ -41,7 +41,7 @@ REPORT_WITHIN_S = 0.05
 
 MAX_KEPT_BUNDLE_BYTES = 64 << 20
 """Bundles in memory. Half of it reads some again when many groups change; twice needs more memory in each acceptor."""
-HUB_AWAY = "the node is being started anew"
+HUB_AWAY = "the node is restarting"
 
 
 class HubBundle(NamedTuple):

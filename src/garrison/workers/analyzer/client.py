@@ -187,7 +187,7 @@ class AnalyzerClient:
     def reason(self) -> str:
         """The reason why `healthy` is False."""
         if self._was_open and not self.opened.is_set():
-            return "the analyzer is being started anew"
+            return "the analyzer is restarting"
         return self.events.figures.reason
 
     def row(self) -> ProcessStatus:

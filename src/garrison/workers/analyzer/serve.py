@@ -133,7 +133,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
             async with asyncio.timeout(FINISH_WITHIN_S):
                 await self.inlet.closed.wait()
         except TimeoutError:
-            log.error("The last events found no room before the end and are lost.")
+            log.error("The last events are lost, because the queue was full at shutdown.")
         await self.inlet.end()
 
     def _send_state(self) -> None:
