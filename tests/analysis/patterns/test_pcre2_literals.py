@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from garrison.analysis.patterns.pcre2_literals import required_literals
+from garrison.analysis.patterns.pcre2_literals import listed_words, required_literals
 
 SAMPLES: list[tuple[bytes, set[bytes]]] = [
     (rb"^user (?:root|admin)\d+ login", {b" login"}),
@@ -87,3 +87,10 @@ def test_a_match_holds_one_of_the_texts(source: bytes, subject: bytes) -> None:
     texts = required_literals(source)
     if found is not None and texts:
         assert any(text in subject.lower() for text in texts), (source, texts)
+
+
+def test_only_lists_of_whole_words_have_listed_words() -> None:
+    assert listed_words(rb"^(?:4624|Logon)$") == {b"4624", b"4624\n", b"logon", b"logon\n"}
+    assert listed_words(rb"(?i)\AA b\z") == {b"a b", b"a b\n"}
+    others = (rb"^a|b$", rb"^a", rb"a$", rb"^a.b$", rb"(?m)^a$", rb"^(a|b)+$", rb"^(a)|(b)$", rb"^a\$")
+    assert [source for source in others if listed_words(source) is not None] == []

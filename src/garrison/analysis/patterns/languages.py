@@ -14,6 +14,7 @@ from garrison.analysis.patterns.pattern import OSREGEX as OSREGEX
 from garrison.analysis.patterns.pattern import PCRE2 as PCRE2
 from garrison.analysis.patterns.pattern import STRING as STRING
 from garrison.analysis.patterns.pattern import Pattern as Pattern
+from garrison.analysis.patterns.pcre2_literals import listed_words
 from garrison.analysis.patterns.pcre2_pattern import Pcre2Pattern as Pcre2Pattern
 from garrison.analysis.patterns.regex_pattern import RegexPattern as RegexPattern
 
@@ -71,11 +72,13 @@ class StringPattern(Pattern):
 
 
 def exact_values(pattern: Pattern) -> frozenset[bytes] | None:
-    """Return the texts that match, in lower case; None if the pattern is no list of fixed texts."""
+    """Return the texts that can match, in lower case; None if the pattern is no list of fixed texts."""
     if isinstance(pattern, RegexPattern):
         return pattern.exact_values()
     if isinstance(pattern, MatchPattern):
         return pattern.compiled.exact_values()
+    if isinstance(pattern, Pcre2Pattern):
+        return listed_words(pattern.source)
     return frozenset({pattern.source.lower()}) if isinstance(pattern, StringPattern) else None
 
 

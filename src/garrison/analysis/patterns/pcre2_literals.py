@@ -20,6 +20,7 @@ _LOOK_HEAD = re.compile(rb"\(\?(?:=|!|<=|<!)")
 _FLAGS = re.compile(rb"\(\?[imsnJ-]*\)")
 _COMMENT = re.compile(rb"\(\?#[^)]*\)")
 _PLAIN_ESCAPE = re.compile(rb"\\[dDwWsSbBAzZGKhHvVNRXtnrfae]")
+_WORD_LIST = re.compile(rb"(?:\(\?i\))?(?:\^|\\A)(?:([\w /:-]+)|\((?:\?:)?([\w /:|-]+)\))(?:\$|\\z)")
 
 MAX_LITERALS = 32
 """Texts of one pattern. Halved: long lists of words lose their prefilter; doubled: a larger automaton."""
@@ -41,6 +42,17 @@ def required_literals(source: bytes) -> frozenset[bytes]:
     if reader.at != len(source) or found is None:
         return frozenset()
     return found
+
+
+def listed_words(source: bytes) -> frozenset[bytes] | None:
+    """Return all lower-case texts that a pattern like `^(?:4624|4625)$` may match; None for other patterns."""
+    found = _WORD_LIST.fullmatch(source)
+    if found is None:
+        return None
+    # `$` also matches in front of a final newline.
+    return frozenset(
+        word + end for word in (found[1] or found[2]).lower().split(b"|") for end in (b"", b"\n")
+    )
 
 
 class _LiteralReader:

@@ -122,7 +122,8 @@ class DemandIndex:
         met, values = self._always_met, record.values
         for search in self._searches:
             if search.key in values or not search.key:
-                met |= search.met_by(record.folded(search.key), scanners)
+                if bits := search.met_by(record.folded(search.key), scanners):
+                    met |= bits
         left = met
         for rank in range(1, MAX_DEMANDS):
             left &= met >> (rank * self._count)
