@@ -143,6 +143,11 @@ class Site:
         self.node.kill()
         self.start_node()
 
+    def stop_lines(self) -> None:
+        """The logs of the agents stop growing."""
+        self._stopped.set()
+        self._writer.join()
+
     def close(self) -> None:
         """End all processes; only the folder remains."""
         self._stopped.set()

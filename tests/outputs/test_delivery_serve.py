@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import random
 from collections.abc import Sequence
 from datetime import timedelta
@@ -107,6 +108,49 @@ def test_an_outage_shows_its_lag_and_is_logged_once(peer: Recorder, caplog: pyte
         assert (status.state, status.delivered, status.lag_s, status.problem) == ("ok", 8, 0, "")
 
 
+def test_the_lag_stays_between_two_batches(peer: Recorder, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(delivery_serve, "READ_BYTES", 1)
+    peer.max_batch = 1
+    with peer.lab() as lab:
+        lab.deliver(after_s=400)
+        write_alerts(lab.home, TODAY, alert(1), alert(2))
+        lab.run(lab.delivery.step())
+        assert (lab.delivery.status().state, lab.deliver().lag_s) == ("behind", 0)
+
+
+def test_a_pause_of_the_destination_does_not_end_its_failure(
+    peer: Recorder, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    peer.room = 0
+    with peer.lab() as lab:
+        lab.deliver(alert(1))
+        monkeypatch.setattr(peer, "delay_s", lambda oldest: 3.0)
+        assert lab.deliver().state == "failing"
+
+
+def test_a_damaged_cursor_repeats_the_day_of_its_last_move(
+    peer: Recorder, caplog: pytest.LogCaptureFixture
+) -> None:
+    with peer.lab() as lab:
+        lab.deliver(alert(1))
+    cursor = lab.home.output_state / "webhook/cursor.json"
+    cursor.write_bytes(b"")
+    os.utime(cursor, (0, NOW.replace(tzinfo=None).timestamp()))
+    with peer.lab() as lab:
+        lab.deliver(alert(2))
+    assert peer.numbers == [1, 1, 2] and "cursor.json is damaged" in caplog.text
+
+
+def test_a_dead_letter_that_cannot_be_written_holds_the_cursor(peer: Recorder) -> None:
+    with peer.lab() as lab:
+        lab.deliver(alert(1))
+        lab.home.dead_letters.touch()
+        assert lab.deliver(alert(2, level=0)).state == "failing"
+    lab.home.dead_letters.unlink()
+    with peer.lab() as lab:
+        assert lab.deliver().refused == len(lab.dead_letters()) == 1
+
+
 def test_only_refused_alerts_and_damaged_lines_become_dead_letters(peer: Recorder) -> None:
     with peer.lab() as lab:
         status = lab.deliver(
@@ -156,6 +200,7 @@ def test_a_damaged_archive_is_named_and_not_skipped(peer: Recorder) -> None:
     ("options", "numbers"),
     [
         ("<level>6</level>", [2]),
+        ("<query>timestamp>2026-11-05T10:00</query>", [1, 2, 3]),
         ("<rule_id>7, 8</rule_id>", [3]),
         ("<group>ssh,web</group>", [3]),
         ("<group>pci_dss_10.2.4</group>", [1, 2]),

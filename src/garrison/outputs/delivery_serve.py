@@ -12,6 +12,7 @@ import logging
 import math
 import sys
 from collections.abc import Sequence
+from datetime import datetime
 
 from garrison.cluster.status.report import MAX_TEXT, OutputState, OutputStatus
 from garrison.ground.entropy import Entropy
@@ -66,6 +67,8 @@ class OutputDelivery:
         self._failure = self._disk_fault = self._refusal = ""
         self._refused_at = self._refusal_logged_at = self._measured_at = self._waited_at = -math.inf
         self._is_waiting = False
+        self._unread_since: datetime | None = None
+        """The time of the last batch if the files have more. It gives the lag until the next batch is read."""
 
     async def open(self) -> tuple[AlertFileReader, OutputBacklog]:
         """Load the cursor, once. A new output sends the alerts that are written after this call. Raises `StoreError`."""
@@ -104,6 +107,8 @@ class OutputDelivery:
             return max(
                 self._backoff.next_s(), error.retry_after_s if isinstance(error, DestinationAway) else 0
             )
+        if self._is_waiting:
+            return wait_s  # nothing was tried, so an earlier failure still counts
         if self._failure:
             log.info("Output '%s' works again.", self._name)
         self._failure = ""
@@ -117,6 +122,7 @@ class OutputDelivery:
         destination = await self._connection.destination()
         self._is_waiting = False
         if not (oldest := backlog.first(1)):
+            self._unread_since = None
             return POLL_S if is_at_end else 0.0
         if (delay_s := destination.delay_s(oldest[0])) > 0:
             self._is_waiting, self._waited_at = True, self._clock.monotonic()
@@ -127,7 +133,9 @@ class OutputDelivery:
                 is_at_end = not await self._read(follower, backlog)
             except StoreError:
                 break  # the alerts before a damaged file go first; the next step meets the error again
-        backlog.remove(await self._send(backlog.first(size)))
+        batch = backlog.first(size)
+        backlog.remove(await self._send(batch))
+        self._unread_since = None if is_at_end else batch[-1].at
         await self._save(backlog.cursor)
         return POLL_S if is_at_end and backlog.has_room(1) else 0.0
 
@@ -194,7 +202,8 @@ class OutputDelivery:
     def status(self) -> OutputStatus:
         """Return health, lag and counts."""
         oldest = self._reading[1].first(1) if self._reading is not None else []
-        lag_s = max(0.0, self._clock.now().timestamp() - oldest[0].at.timestamp()) if oldest else 0.0
+        since = oldest[0].at if oldest else self._unread_since
+        lag_s = max(0.0, self._clock.now().timestamp() - since.timestamp()) if since else 0.0
         is_recent = self._clock.monotonic() - self._refused_at < REFUSAL_SHOWN_S
         problem = self._disk_fault or (self._refusal if is_recent else "")
         state: OutputState = "waiting" if self._is_waiting else "ok"
@@ -211,6 +220,6 @@ class OutputDelivery:
             refused=self._refused,
             failures=self._failures,
             lag_s=round(lag_s, 1),
-            lag_bytes=self._lag_bytes if oldest else 0,
+            lag_bytes=self._lag_bytes if since else 0,
             problem=problem[:MAX_TEXT],
         )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import orjson
 import pytest
 
 from tests.outputs.lab import OutputLab, alert, indexer_section
@@ -11,8 +12,10 @@ from tests.outputs.peers import HttpReceiver, http_answer
 
 
 def items(*statuses: int) -> list[bytes]:
+    errors = {400: {"error": {"type": "mapper_parsing_exception"}}}
     return http_answer(
-        200, b'{"items":[%b]}' % b",".join(b'{"create":{"status":%d}}' % each for each in statuses)
+        200,
+        orjson.dumps({"items": [{"create": {"status": each, **errors.get(each, {})}} for each in statuses]}),
     )
 
 
@@ -46,3 +49,14 @@ def test_only_confirmed_documents_count(
     (_, headers, first), (_, _, last) = peer.requests[1], peer.requests[-1]
     assert headers["Authorization"] == "Basic YTpwbGFudGVk"
     assert last.splitlines() == first.splitlines()[2 * delivered :]
+
+
+@pytest.mark.parametrize("schema", ["wazuh", "ecs", "ocsf"])
+def test_misfits_get_a_second_try_and_wait_if_it_is_delayed(tmp_path: Path, schema: str) -> None:
+    answers = http_answer(403), items(400, 201, 400, 400, 201), items(201, 400, 429), http_answer(429)
+    with HttpReceiver(*answers) as peer, OutputLab(tmp_path, indexer_section(peer.url), schema=schema) as lab:
+        assert lab.deliver(*map(alert, range(5))).delivered == 2
+        assert [each["alert"] for each in lab.dead_letters()] == [alert(2)]
+    _, first, second, third = (body for *_, body in peer.requests)
+    assert second.count(rb'"data_text":"{\"srcip') == 3 and b'"data"' not in second
+    assert third.splitlines() == first.splitlines()[6:]

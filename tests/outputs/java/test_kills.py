@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
+from typing import Any
 
 import httpx
 import pytest
@@ -35,26 +37,24 @@ def test_the_index_has_exactly_the_alerts_of_the_files(
     with (site.node.home / "etc/ossec.conf").open("a") as conf:
         conf.write(f"<ossec_config>{indexer_section(f'http://127.0.0.1:{port}')}</ossec_config>")
 
-    def until_delivered() -> None:
+    def until_output(condition: Callable[[dict[str, Any]], bool]) -> None:
         site.until_well()
         site.until_caught_up()
-        site.until(
-            lambda: (output := site.status()["outputs"][0])["delivered"] and output["lag_s"] < 1,
-            300,
-            "delivered",
-        )
+        site.until(lambda: condition(site.status()["outputs"][0]), 600, "the state of the output")
 
     with closing(site):
         with opensearch(tmp_path, port):
             site.start()
-            for machine in (site.node, site.agents["a1"], site.node, site.node):
-                until_delivered()
+            until_output(lambda output: output["delivered"])
+            for machine in (site.node, site.agents["a1"], site.node):
                 machine.kill()
                 machine.start()
-            until_delivered()
-        sent = {(agent, number) for agent, count in site.written.items() for number in range(count + 100)}
+                until_output(lambda output: output["delivered"])
+        until_output(lambda output: output["state"] == "failing")
+        site.stop_lines()
+        sent = {(agent, number) for agent, count in site.written.items() for number in range(count)}
         with opensearch(tmp_path, port) as peer:
-            until_delivered()
+            until_output(lambda output: output["lag_s"] == 0)
             in_index, in_files = indexed(peer), site.readers["alerts"].seen
     counts = Counter(in_files[line] for line in sent)
     print(f"\n{len(sent)} lines; before the alert files, {counts[0]} were lost and {counts[2]} doubled")

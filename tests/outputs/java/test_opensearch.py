@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -55,7 +56,9 @@ def test_a_repeated_alert_is_stored_once_in_the_index_of_its_day(tmp_path: Path,
     assert found["aggregations"]["a"]["buckets"] == [{"key": "web", "doc_count": 2}]
 
 
-def test_a_document_that_does_not_fit_blocks_no_other(tmp_path: Path, peer: httpx.Client) -> None:
+def test_a_document_that_does_not_fit_is_stored_with_its_data_as_text(
+    tmp_path: Path, peer: httpx.Client
+) -> None:
     misfits = [
         {"srcip": {"a": "b"}},
         {"srcip.a": "b"},
@@ -64,16 +67,20 @@ def test_a_document_that_does_not_fit_blocks_no_other(tmp_path: Path, peer: http
         {"a" + ".a" * 30: "b"},
     ]
     with lab_of(tmp_path, peer, "<index_prefix>misfit-</index_prefix>") as lab:
-        status = lab.deliver(alert(1), *(alert(2, data=each) for each in misfits), alert(3))
-        assert status.delivered == 2, status
-        assert [each["alert"]["data"] for each in lab.dead_letters()] == misfits
+        status = lab.deliver(
+            alert(1), *(alert(2, data=each) for each in misfits), alert(3, location={"a": "b"})
+        )
+        assert status.delivered == 6, status
+        assert [each["alert"]["id"] for each in lab.dead_letters()] == ["3"]
+    hits = search(peer, "misfit-*", query={"term": {"id": "2"}})["hits"]["hits"]
+    assert [json.loads(each["_source"]["data_text"]) for each in hits] == misfits
 
 
 def test_alerts_wait_while_the_index_takes_none(tmp_path: Path, peer: httpx.Client) -> None:
     index, shards, block = (
         "/waiting-2026.11.05",
         "cluster.max_shards_per_node",
-        "blocks.read_only_allow_delete",
+        "index.blocks.read_only_allow_delete",
     )
     with lab_of(tmp_path, peer, "<index_prefix>waiting-</index_prefix>") as lab:
         peer.put("/other")

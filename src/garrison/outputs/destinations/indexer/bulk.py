@@ -9,6 +9,7 @@ Index names (days in UTC), `@timestamp` and the field types are those that Fileb
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import UTC, date
 from typing import Any
 
@@ -37,12 +38,12 @@ _SITE_FAULTS = ("Validation Failed", "pipeline with id", "no write index")
 _TYPES = {
     "wazuh": {
         "date": "timestamp syscheck.mtime_before syscheck.mtime_after",
-        "text": "full_log previous_log previous_output",
+        "text": "full_log previous_log previous_output data_text",
         "long": "syscheck.size_before syscheck.size_after data.sca.score",
         "integer": "data.sca.passed data.sca.failed",
     },
-    "ecs": {"ip": "source.ip destination.ip", "text": "message garrison.full_log"},
-    "ocsf": {"date": "time", "text": "message raw_data"},
+    "ecs": {"ip": "source.ip destination.ip", "text": "message garrison.full_log garrison.data_text"},
+    "ocsf": {"date": "time", "text": "message raw_data unmapped.data_text"},
 }
 """Fields whose type does not follow from their JSON value. All other texts are keywords."""
 
@@ -112,6 +113,17 @@ def encode_bulk(batch: Sequence[OutgoingAlert], prefix: str, *, adds_time: bool)
         head = b'}}\n{"@timestamp":%b,' % quote(alert.at) if adds_time else b"}}\n{"
         parts += [action, quote(alert.id), head, alert.line[1:], b"\n"]
     return b"".join(parts)
+
+
+def with_data_as_text(alert: OutgoingAlert) -> OutgoingAlert:
+    """Return the alert with `data` as a JSON text in `data_text`, which fits every mapping.
+
+    Logs choose the names in `data`. An index refuses an object where an earlier log had a text, and the reverse.
+    """
+    document = msgspec.json.decode(alert.line)
+    own = document.get("garrison") or document.get("unmapped") or document
+    own["data_text"] = msgspec.json.encode(own.pop("data", {})).decode()
+    return replace(alert, line=msgspec.json.encode(document))
 
 
 def receipt_of(answer: bytes, count: int) -> BatchReceipt:

@@ -69,6 +69,14 @@ class IndexerDestination(Destination):
             raise self._failure(answer)
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
+        first = await self._post(batch)
+        if not (misfits := list(first.refused)):
+            return first
+        second = await self._post([bulk.with_data_as_text(batch[index]) for index in misfits])
+        done = [*misfits, first.done][second.done]
+        return BatchReceipt(done, {misfits[index]: reason for index, reason in second.refused.items()})
+
+    async def _post(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
         assert self._http is not None
         body = bulk.encode_bulk(
             batch, self._config.index_prefix, adds_time=self._context.config.schema != "ecs"
