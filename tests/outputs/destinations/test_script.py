@@ -56,9 +56,9 @@ def test_a_script_that_fails(tmp_path: Path, text: str, refused: int, problem: s
 
 
 def test_a_script_that_hangs_is_killed_with_its_children(tmp_path: Path) -> None:
-    with scripted(tmp_path, "sleep 500 & echo $! >child; wait", timeout_s=1.5) as lab:
+    with scripted(tmp_path, "sleep 500 & echo $! >child; wait", timeout_s=3) as lab:
         lab.deliver(alert(1))
-        assert [each["reason"] for each in lab.dead_letters()] == ["no answer within 1.5 s"]
+        assert [each["reason"] for each in lab.dead_letters()] == ["no answer within 3 s"]
     wait(lambda: not Path(f"/proc/{int((tmp_path / 'child').read_text())}/cwd").exists())
 
 
