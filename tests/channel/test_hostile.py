@@ -106,7 +106,7 @@ def test_half_frames_of_strangers_have_one_bound_of_memory(
                 await asyncio.sleep(0)
             assert await good.receive() == control.ACK
             assert sum(peer.session.held_bytes for peer in node.server.driver.handover.peers) <= 1_000_000
-            assert "sends too much data before it is authenticated" in caplog.text
+            assert "sends too much data before it is admitted" in caplog.text
             for peer in slow:
                 peer.close()
 

@@ -155,7 +155,7 @@ class AgentAdmission:
         self._host.log_line(
             peer.source,
             logging.WARNING,
-            f"Peer {peer.source} sends too much data before it is authenticated.",
+            f"Peer {peer.source} sends too much data before it is admitted.",
         )
         peer.abort()
         return False

@@ -261,7 +261,7 @@ def test_what_waits_for_an_answer_is_bounded() -> None:
         if session.closed:
             break
     assert session.closed and texts(effects) == [
-        "Peer 10.0.0.9 sends too much data before it is authenticated."
+        "Peer 10.0.0.9 sends too much data before it is admitted."
     ]
 
 

@@ -172,11 +172,8 @@ class ChannelSession:
         if queued > (MAX_WAITING_BYTES if self.agent is not None else MAX_UNKNOWN_BYTES):
             if self._rules.is_udp:
                 return []
-            return self._end(
-                ChannelLogLine(
-                    logging.WARNING, f"Peer {self._source} sends too much data before it is authenticated."
-                )
-            )
+            text = f"Peer {self._source} sends too much data before it is admitted."
+            return self._end(ChannelLogLine(logging.WARNING, text))
         self._queued_bytes = queued
         self._backlog += envelopes
         return []
