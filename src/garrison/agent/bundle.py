@@ -22,10 +22,10 @@ from garrison.wire.merged import decode_bundle
 
 BUNDLE = "merged.mg"
 MAX_BUNDLE_BYTES = 64 * 1024 * 1024
-"""Half of it may refuse a group with large files; twice as much lets a faulty manager take more of the host's memory."""
+"""Halving it may refuse a group with large files; doubling it lets a faulty manager take more of the host's memory."""
 
 MAX_NAME_CHARS = 200
-"""Half of it may refuse nested folders; twice as much comes near the limit of file systems."""
+"""Halving it may refuse nested folders; doubling it comes near the limit of file systems."""
 
 MAX_FILES = 10_000
 """Half of it may refuse a large group; twice as many let a faulty manager keep the agent busy for longer."""

@@ -22,7 +22,7 @@ from garrison.wire.client_keys import KeyEntry
 from garrison.wire.enroll_line import EnrollRequest, encode_request
 
 CONNECT_TIMEOUT_S = 10
-"""Half of it fails on slow links; twice as much delays the next address when a service is down."""
+"""Halving it fails on slow links; doubling it delays the next address when a service is down."""
 Report = Callable[[OperatorLine], None]
 
 

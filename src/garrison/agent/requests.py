@@ -241,7 +241,7 @@ def _com(command: str, arguments: Sequence[str], view: AgentView) -> AgentReply:
 
 
 MAX_LOCK_S = 3600
-"""Half of it may end a lock during a long upgrade; twice as much delays ordered restarts after a lost unlock."""
+"""Halving it may end a lock during a long upgrade; doubling it delays ordered restarts after a lost unlock."""
 
 
 def _lock_restart(arguments: Sequence[str]) -> AgentReply:

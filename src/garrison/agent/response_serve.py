@@ -38,18 +38,18 @@ MAX_OFFENDERS = 4_096
 """Remembered offenders. Half as many forget repeated ones sooner; twice as many take more memory."""
 
 PROGRAM_TIMEOUT_S = 60
-"""Half of it may kill a slow program before it is done; twice as much keeps hanging programs for longer."""
+"""Halving it may kill a slow program before it is done; doubling it keeps hanging programs for longer."""
 
 KEYS_TIMEOUT_S = 5.0
-"""A program that sends no keys within this time counts as one without keys. Half of it may misjudge a program on a busy
-host; twice as much delays those programs."""
+"""A program that sends no keys within this time counts as one without keys. Halving it may misjudge a program on a busy
+host; doubling it delays those programs."""
 
 REVERT_S = 2.0
-"""Time for reverting responses when the agent ends. Half of it may leave blocked addresses behind; twice as much delays a
+"""Time for reverting responses when the agent ends. Halving it may leave blocked addresses behind; doubling it delays a
 restart."""
 
 MAX_LINE_BYTES = 65536
-"""Half of it may cut the keys of a long alert; twice as much lets a faulty program take more memory."""
+"""Halving it may cut the keys of a long alert; doubling it lets a faulty program take more memory."""
 EXECD = "wazuh-execd"
 
 

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from typing import Any
 
 MAX_TIMEOUT_S = 7 * 24 * 3600
-"""Half of it ends long blocks early; twice as much keeps a wrongly blocked address for longer."""
+"""Halving it ends long blocks early; doubling it keeps a wrongly blocked address for longer."""
 
 _EXECUTABLE = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,99}")
 _RESTARTS = frozenset({"restart-wazuh0", "restart-ossec0", "restart-wazuh"})

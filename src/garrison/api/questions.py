@@ -29,13 +29,13 @@ LOG_TEST_WITHIN_S = 30.0
 longer."""
 
 FILE_WITHIN_S = 60.0
-"""Half of it fails for large rulesets, which the master compiles first; twice as long holds callers of a hung master."""
+"""Halving it fails for large rulesets, which the master compiles first; doubling it holds callers of a hung master."""
 
 TRUST_WITHIN_S = 3.0
-"""Half of it takes slow nodes for silent ones; twice as long delays the commands while a node hangs."""
+"""Halving it takes slow nodes for silent ones; doubling it delays the commands while a node hangs."""
 
 MAX_CONFIGURATION_CHARS = 4 << 20
-"""Half of it refuses configurations with very many groups of options; twice as much doubles the memory of a check."""
+"""Halving it refuses configurations with very many groups of options; doubling it doubles the memory of a check."""
 
 MAX_ADDRESSES = 256
 """Addresses in one question. Half of it is too few for large clusters; twice as many double the checks of one call."""

@@ -23,16 +23,17 @@ from garrison.wire import control, merged
 
 NAME = "merged.mg"
 BURST = 8
-"""Chunks sent in one turn. Half of it needs more turns for each bundle; twice delays the events of other agents."""
+"""Chunks sent in one turn. Halving it needs more turns for each bundle; doubling it delays the events of other
+agents."""
 
 MAX_AT_ONCE = 32
-"""Agents that get chunks in one turn. Half of it takes longer for a large group; twice delays events longer."""
+"""Agents that get chunks in one turn. Halving it takes longer for a large group; doubling it delays events longer."""
 
 UDP_FIRST_CHUNKS = 32
 UDP_NEXT_CHUNKS = 31
 UDP_PAUSE_S = 1.0
-"""Over UDP a pause follows each group of chunks. Half of it may overflow the agent's receive buffer; twice doubles the
-time of a transfer."""
+"""Over UDP a pause follows each group of chunks. Halving it may overflow the agent's receive buffer; doubling it
+doubles the time of a transfer."""
 
 log = ProgramAdapter(__name__, "wazuh-remoted")
 

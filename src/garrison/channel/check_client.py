@@ -17,7 +17,8 @@ from garrison.ground.clock import Clock
 from garrison.ground.tasks import TaskSet, first_of
 
 ANSWER_WITHIN_S = 3.5
-"""Time for five attempts of the kernel. Half of it cuts agents on lossy lines; twice delays agents that return."""
+"""Time for five attempts of the kernel. Halving it cuts agents on lossy lines; doubling it delays agents that
+return."""
 
 
 class ConnectionChecks:

@@ -23,10 +23,12 @@ from garrison.ground.errors import StoreError
 from garrison.wire.counters import LOCAL_END, START, WRAP, Counters, decode_counters, encode_counters
 
 BLOCK = 2000
-"""Messages between two writes of the file. Half of it writes twice as often; twice skips more numbers after a crash."""
+"""Messages between two writes of the file. Halving it writes twice as often; doubling it skips more numbers after a
+crash."""
 
 MAX_WRITTEN_AT_ONCE = 200
-"""Files written each second, about 10 ms. Half of it takes longer after many agents left; twice delays the event loop."""
+"""Files written each second, about 10 ms. Halving it takes longer after many agents left; doubling it delays the event
+loop."""
 
 log = logging.getLogger(__name__)
 

@@ -21,16 +21,16 @@ from enum import Enum, auto
 from typing import Generic, TypeVar
 
 HALF_CLOSE_AFTER_S = 3.0
-"""Half of it interrupts agents that are about to close; twice delays the move of older agents."""
+"""Halving it interrupts agents that are about to close; doubling it delays the move of older agents."""
 
 CLOSE_AFTER_S = 13.0
-"""Half of it loses the data of agents on slow lines; twice delays a drain by agents that hang."""
+"""Halving it loses the data of agents on slow lines; doubling it delays a drain by agents that hang."""
 
 CLOSE_AT_LAST_S = 60.0
-"""Half of it loses messages that wait for a slow engine; twice delays a drain while the engine is away."""
+"""Halving it loses messages that wait for a slow engine; doubling it delays a drain while the engine is away."""
 
 MAX_TURNED_AWAY = 100_000
-"""Refused agents that are remembered. Half of it lets some of a large fleet return too early; twice doubles the
+"""Refused agents that are remembered. Halving it lets some of a large fleet return too early; doubling it doubles the
 memory."""
 
 P = TypeVar("P")

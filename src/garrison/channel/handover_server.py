@@ -26,16 +26,17 @@ from garrison.registry.model import Agent
 from garrison.wire import control
 
 LINGER_FOR_S = 5.0
-"""Time for a peer to receive the last message before its connection is aborted. Half of it cuts off peers on slow
-lines; twice keeps the sockets of peers that do not read."""
+"""Time for a peer to receive the last message before its connection is aborted. Halving it cuts off peers on slow
+lines; doubling it keeps the sockets of peers that do not read."""
 
 END_WITHIN_S = 10.0
-"""Longest time that a server reads while it ends. Half of it may cut off agents under load; twice delays each restart."""
+"""Longest time that a server reads while it ends. Halving it may cut off agents under load; doubling it delays each
+restart."""
 
 CHECK_AT_END_S = 0.01
 MAX_QUIET_CHECKS = 100
-"""An agent that sends nothing during so many checks has sent everything: it closes within a round trip of our end of the
-connection. Half of it may lose events on slow lines; twice delays the restart where an agent hangs."""
+"""An agent that sends nothing during so many checks has sent everything: it closes within a round trip of our end of
+the connection. Halving it may lose events on slow lines; doubling it delays the restart where an agent hangs."""
 
 log = ProgramAdapter(__name__, "wazuh-remoted")
 

@@ -15,15 +15,15 @@ from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.ground.errors import ConfigError, Fault
 
 RESERVED_FILES = 256
-"""Open files for everything but agents. Half of it may fail to open logs and streams under load; twice admits fewer
-agents."""
+"""Open files for everything but agents. Halving it may fail to open logs and streams under load; doubling it admits
+fewer agents."""
 
 BACKLOG = 4096
-"""Connections that the kernel keeps until they are accepted. Half of it drops some when a large fleet returns at once;
-twice changes nothing where the kernel's own limit is lower. The reference has 128."""
+"""Connections that the kernel keeps until they are accepted. Halving it drops some when a large fleet returns at once;
+doubling it changes nothing where the kernel's own limit is lower. The reference has 128."""
 
 UDP_RECEIVE_BYTES = 4 * 1024 * 1024
-"""Half of it loses datagrams in shorter peaks; twice needs more kernel memory."""
+"""Halving it loses datagrams in shorter peaks; doubling it needs more kernel memory."""
 
 
 def max_connections() -> int:

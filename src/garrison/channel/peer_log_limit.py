@@ -14,13 +14,13 @@ from garrison.ground.limits.rate import RateLimit
 from garrison.wire.address import host_prefix
 
 SUMMARIZE_EVERY_S = 60.0
-"""Half of it writes twice as many summaries; twice shows a flood later."""
+"""Halving it writes twice as many summaries; doubling it shows a flood later."""
 
 MAX_OF_KIND = 20
 """Lines of one kind in a minute. Half of it hides agents that an operator looks for; twice as many hide other lines."""
 
 MAX_KINDS = 100
-"""Half of it leaves some kinds out of the summaries; twice makes a flood of different lines longer in the log."""
+"""Halving it leaves some kinds out of the summaries; doubling it makes a flood of different lines longer in the log."""
 _KIND = re.compile(r"(?:\(\d+\): )?[^'\[\d(]*")
 
 

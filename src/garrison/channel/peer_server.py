@@ -25,16 +25,16 @@ from garrison.wire.counters import Counters
 from garrison.wire.proxy_header import HeaderReader
 
 MAX_UNIDENTIFIED_UDP = 1024
-"""UDP addresses whose agent is being looked up. Half of it loses hellos while the engine is slow; twice doubles the
-memory that forged addresses can take."""
+"""UDP addresses whose agent is being looked up. Halving it loses hellos while the engine is slow; doubling it doubles
+the memory that forged addresses can take."""
 
 MAX_LAST_DATAGRAMS = 20_000
-"""Datagrams that are read before the socket closes: a full receive buffer. Half of it loses events of a busy node;
-twice lets a flood delay the end."""
+"""Datagrams that are read before the socket closes: a full receive buffer. Halving it loses events of a busy node;
+doubling it lets a flood delay the end."""
 
 UDP_IDLE_S = 900.0
-"""A UDP agent that is silent for this time is forgotten. Half of it disconnects agents that the reference still calls
-connected; twice keeps lost agents longer."""
+"""A UDP agent that is silent for this time is forgotten. Halving it disconnects agents that the reference still calls
+connected; doubling it keeps lost agents longer."""
 
 
 class Peer(Protocol):

@@ -25,27 +25,29 @@ from garrison.ground.tasks import Stop, TaskSet, pause
 from garrison.wire.syslog_frame import MAX_MESSAGE_BYTES, Framing, SyslogStream, messages_of
 
 MAX_CONNECTIONS = 4_096
-"""Half of it refuses senders of a large site; twice needs more memory and open files."""
+"""Halving it refuses senders of a large site; doubling it needs more memory and open files."""
 
 MAX_OF_SOURCE = 256
-"""Connections of one address. Half of it refuses senders behind one balancer; twice lets one host use more of all."""
+"""Connections of one address. Halving it refuses senders behind one balancer; doubling it lets one host use more of
+all."""
 
 MAX_DATAGRAMS = 128
-"""Datagrams read in one turn of the event loop. Half of it reads slower in a peak; twice delays everything else."""
+"""Datagrams read in one turn of the event loop. Halving it reads slower in a peak; doubling it delays everything
+else."""
 
 SO_MEMINFO, MEMINFO_BYTES, MEMINFO_DROPS = 55, 36, 8
 """A Linux socket option that Python does not name. It returns nine numbers; the last one counts lost datagrams."""
 
 CHECK_AT_END_S = 0.01
 MAX_CHECKS_AT_END = 100
-"""Senders are read for this long after the stop. Half of it may lose the data of slow senders; twice delays each restart
-while a sender goes on sending."""
+"""Senders are read for this long after the stop. Halving it may lose the data of slow senders; doubling it delays each
+restart while a sender goes on sending."""
 
 REPORT_EVERY_S = 10.0
-"""Half of it writes up to twice as many log lines about losses; twice shows a loss later."""
+"""Halving it writes up to twice as many log lines about losses; doubling it shows a loss later."""
 
 SILENCE_S = 1.0
-"""A silence that ends a message without a delimiter. Half of it may cut a line in two on a slow network; twice as long
+"""A silence that ends a message without a delimiter. Halving it may cut a line in two on a slow network; doubling it
 delays such messages by another second."""
 
 MAX_KNOWN_FRAMINGS = 10_000

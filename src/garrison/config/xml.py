@@ -21,10 +21,10 @@ from garrison.ground.errors import ConfigError, Fault
 from garrison.ground.log import printable
 
 MAX_BYTES = 1024 * 1024
-"""Half of it may refuse the configuration of a large site; twice as much doubles the time that a hostile file costs."""
+"""Halving it may refuse the configuration of a large site; doubling it doubles the time that a hostile file costs."""
 
 MAX_DEPTH = 32
-"""Half of it still holds every known section; twice as much lets a hostile file nest deeper."""
+"""Halving it still holds every known section; doubling it lets a hostile file nest deeper."""
 
 MAX_ELEMENTS = 20_000
 """Half as many may refuse the configuration of a large site; twice as many take more memory for a hostile file."""

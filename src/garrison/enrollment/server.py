@@ -43,33 +43,34 @@ from garrison.wire.names import EnrollRefusal
 from garrison.wire.proxy_header import PROXY_BEGINS, HeaderReader, is_trusted
 
 MAX_SILENT = 8192
-"""Half of it lets 400 silent connections a second drop slow clients; twice needs 10 MB more."""
+"""Halving it lets 400 silent connections a second drop slow clients; doubling it needs 10 MB more."""
 
 MAX_CLIENTS = 16_384
-"""Clients at a time, a few kB and one open file each. Half of it leaves more of a large fleet in the kernel's queue;
-twice needs twice the memory and files."""
+"""Clients at a time, a few kB and one open file each. Halving it leaves more of a large fleet in the kernel's queue;
+doubling it needs twice the memory and files."""
 
 MAX_SERVED = 64
-"""Half of it leaves the engine idle at times; twice is not faster, and each client waits longer for the engine."""
+"""Halving it leaves the engine idle at times; doubling it is not faster, and each client waits longer for the
+engine."""
 
 BACKLOG = 4096
-"""Connections that the kernel keeps until they are accepted. Half of it drops some of a large fleet; twice changes
-nothing where the kernel's own limit is lower."""
+"""Connections that the kernel keeps until they are accepted. Halving it drops some of a large fleet; doubling it
+changes nothing where the kernel's own limit is lower."""
 
 WITHIN_S = 10.0
-"""Time for the handshake and the request line. Half of it refuses clients on slow lines; twice lets silent clients keep
-their slots longer."""
+"""Time for the handshake and the request line. Halving it refuses clients on slow lines; doubling it lets silent
+clients keep their slots longer."""
 
 CROWDED_S = 5.0
-"""The same while other clients wait. Half of it refuses busy hosts; twice delays the waiting clients."""
+"""The same while other clients wait. Halving it refuses busy hosts; doubling it delays the waiting clients."""
 
 DELIVERED_WITHIN_S = 5.0
-"""Time for the client to close after its reply. Half of it misses the confirmation on slow lines; twice keeps connections
-that hang."""
+"""Time for the client to close after its reply. Halving it misses the confirmation on slow lines; doubling it keeps
+connections that hang."""
 
 CHECK_PASSWORD_EVERY_S = 5.0
-"""The master replaces a deleted password file within this time. Half of it reads the file's state twice as often; twice
-refuses agents longer."""
+"""The master replaces a deleted password file within this time. Halving it reads the file's state twice as often;
+doubling it refuses agents longer."""
 
 log = ProgramAdapter(__name__, "wazuh-authd")
 

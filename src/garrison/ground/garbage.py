@@ -19,8 +19,8 @@ MIN_GROWTH = 500
 collections."""
 
 STEADY_SHARE = 0.02
-"""Growth in the last second, as a share of all new connections, below which the wave is over. Half of it freezes later;
-twice as much may freeze before the last connections arrive."""
+"""Growth in the last second, as a share of all new connections, below which the wave is over. Halving it freezes later;
+doubling it may freeze before the last connections arrive."""
 
 
 def collect_rarely() -> None:

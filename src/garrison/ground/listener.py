@@ -27,11 +27,11 @@ MAX_DELIVERED_AT_ONCE = 4
 on the loop twice as long."""
 
 SWEEP_S = 1.0
-"""Interval of closing silent connections. Half of it checks twice as often; twice as much keeps them for up to 2 s
+"""Interval of closing silent connections. Halving it checks twice as often; doubling it keeps them for up to 2 s
 more."""
 
 NO_FILES_PAUSE_S = 0.1
-"""Pause when no file descriptor is free. Half of it doubles the log lines; twice as much delays the next connection."""
+"""Pause when no file descriptor is free. Halving it doubles the log lines; doubling it delays the next connection."""
 _OUT_OF_RESOURCES = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 _TEMPORARY = (errno.ECONNABORTED, errno.EPROTO, errno.EPERM)
 

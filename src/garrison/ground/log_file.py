@@ -15,7 +15,7 @@ import threading
 from pathlib import Path
 
 MAX_WAIT_S = 0.25
-"""Half of it may let a reader miss the newest line on a busy host; twice as much blocks the node for longer."""
+"""Halving it may let a reader miss the newest line on a busy host; doubling it blocks the node for longer."""
 
 MAX_WAITING_LINES = 10_000
 """Half as many lose lines sooner while a disk hangs; twice as many take some megabytes more."""

@@ -16,7 +16,7 @@ from msgspec import Meta, Struct
 from garrison.ground.errors import GarrisonError
 
 MAX_CHARS = 4096
-"""Half of it refuses queries with long lists of ids; twice as long doubles the time to parse one."""
+"""Halving it refuses queries with long lists of ids; doubling it doubles the time to parse one."""
 
 MAX_CLAUSES = 128
 """Half of it refuses more generated queries; twice as many double the time for each item of a list."""

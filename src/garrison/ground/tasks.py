@@ -20,7 +20,7 @@ T = TypeVar("T")
 
 FIRST_AGAIN_S = 1.0
 MAX_AGAIN_S = 60.0
-"""Pause before a failed task starts again. Half of it doubles the tracebacks of a lasting error; twice as much doubles
+"""Pause before a failed task starts again. Halving it doubles the tracebacks of a lasting error; doubling it doubles
 the time without the task after the error is gone."""
 
 WATCH_AGAIN_S = 1.0

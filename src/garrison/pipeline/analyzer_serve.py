@@ -26,7 +26,7 @@ from garrison.pipeline.ruleset_store import LAST_GOOD, RulesetStore
 log = ProgramAdapter(__name__, "wazuh-analysisd")
 
 SAVE_EVERY_S = 1.0
-"""Half of it writes twice as often; twice forgets more when the process is killed."""
+"""Halving it writes twice as often; doubling it forgets more when the process is killed."""
 
 
 class RulesetReloader:

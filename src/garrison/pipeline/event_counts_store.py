@@ -20,7 +20,8 @@ from pathlib import Path
 FOLDER = Path("/dev/shm")
 SIZE_BYTES = 1024
 SHOWN_FOR_S = 900.0
-"""The status shows a loss for this time. Half of it may be missed by monitoring; twice hides newer problems longer."""
+"""The status shows a loss for this time. Halving it may be missed by monitoring; doubling it hides newer problems
+longer."""
 
 WRITTEN, REPORTED, SERVER, HUB, FIRST_ACCEPTOR = range(5)
 """Places of the counts: written events, lost events that were logged, events of the agents' server in a node of one

@@ -23,7 +23,7 @@ from garrison.wire.event_line import internal_location
 log = logging.getLogger(__name__)
 
 LOG_EVERY_S = 60.0
-"""Half of it writes twice as many lines about slow events; twice shows them later."""
+"""Halving it writes twice as many lines about slow events; doubling it shows them later."""
 
 _In = TypeVar("_In")
 _Out = TypeVar("_Out")

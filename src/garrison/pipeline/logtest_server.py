@@ -31,10 +31,10 @@ log = logging.getLogger(__name__)
 
 LENGTH_BYTES = 4
 REQUEST_WITHIN_S = 10.0
-"""Half of it refuses slow tools; twice lets silent clients keep a connection longer."""
+"""Halving it refuses slow tools; doubling it lets silent clients keep a connection longer."""
 
 MAX_CONNECTIONS = 64
-"""Half of it refuses tools that test many logs at once; twice allows more sessions to wait for the analysis."""
+"""Halving it refuses tools that test many logs at once; doubling it allows more sessions to wait for the analysis."""
 SOCKET_MODE_MASK = 0o117
 
 

@@ -17,13 +17,13 @@ from garrison.ground.clock import Clock
 from garrison.ground.limits.rate import RateLimit
 
 AGENT_BURST, AGENT_PER_S = 200, 20.0
-"""Half of it drops responses to a real attack on one host; twice lets forged logs order twice as many."""
+"""Halving it drops responses to a real attack on one host; doubling it lets forged logs order twice as many."""
 
 NODE_BURST, NODE_PER_S = 2_000, 200.0
-"""Half of it drops responses when many hosts are attacked; twice loads agents and nodes with more orders."""
+"""Halving it drops responses when many hosts are attacked; doubling it loads agents and nodes with more orders."""
 
 LOGGED_PER_S = 1 / 60
-"""Half of it shows dropped responses later; twice writes more lines about the same problem."""
+"""Halving it shows dropped responses later; doubling it writes more lines about the same problem."""
 
 log = logging.getLogger(__name__)
 

@@ -26,19 +26,19 @@ from garrison.ground.tasks import Stop, TaskSet, pause
 log = logging.getLogger(__name__)
 
 HEAD_WITHIN_S = 10.0
-"""Time for the head of a request. Half of it drops slow lines; twice as long lets slow attackers hold connections."""
+"""Time for the head of a request. Halving it drops slow lines; doubling it lets slow attackers hold connections."""
 
 HANDSHAKE_WITHIN_S = 10.0
-"""Half of it drops slow lines in a crowd; twice as long keeps the memory of unfinished TLS handshakes twice as long."""
+"""Halving it drops slow lines in a crowd; doubling it keeps the memory of unfinished TLS handshakes twice as long."""
 
 LINGER_S = 10.0
-"""Time for a closing connection. Half of it may cut the last answer; twice as long holds peers that never close."""
+"""Time for a closing connection. Halving it may cut the last answer; doubling it holds peers that never close."""
 
 GRACE_S = 5.0
-"""Time for running answers when the node stops. Half of it cuts more of them; twice as long delays the stop."""
+"""Time for running answers when the node stops. Halving it cuts more of them; doubling it delays the stop."""
 
 RETRY_S = 5.0
-"""Half of it logs a port in use twice as often; twice as long leaves a freed port unused for longer."""
+"""Halving it logs a port in use twice as often; doubling it leaves a freed port unused for longer."""
 
 BACKLOG = 256
 """Connections that the kernel queues. Half of it refuses more of a sudden crowd; twice as many cost kernel memory."""
@@ -48,12 +48,12 @@ MAX_SILENT = 1000
 MB more."""
 
 SILENT_S = 10.0
-"""Half of it closes connections that a browser opens ahead of need; twice as long keeps idle ones twice as long."""
+"""Halving it closes connections that a browser opens ahead of need; doubling it keeps idle ones twice as long."""
 
 
 HANDSHAKE_PAUSE_S = 0.02
-"""Pause after every four TLS handshakes. Half of it delays agents when 200 people log in at once; twice as long
-delays the people."""
+"""Pause after every four TLS handshakes. Halving it delays agents when 200 people log in at once; doubling it delays
+the people."""
 
 MAX_CONNECTIONS = 2000
 """Half of it refuses people in a crowd; twice as many let all peers together take twice the memory."""
@@ -62,7 +62,7 @@ MAX_PER_ADDRESS = 128
 """Half of it refuses people who share one address; twice as many let one host take more of `MAX_CONNECTIONS`."""
 
 MAX_HEAD_BYTES = 64 * 1024
-"""Half of it refuses long lists of agents in a query; twice as much doubles the memory that a silent peer can hold."""
+"""Halving it refuses long lists of agents in a query; doubling it doubles the memory that a silent peer can hold."""
 
 BAD_REQUEST = b'{"title":"Bad Request","detail":"this is no request of HTTP/1.1, or its head is too long"}'
 

@@ -10,7 +10,7 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.types import Scope
 
 BODY_WITHIN_S = 30.0
-"""Half of it refuses uploads on slow lines; twice as long lets a slow attacker hold a request."""
+"""Halving it refuses uploads on slow lines; doubling it lets a slow attacker hold a request."""
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 

@@ -18,7 +18,7 @@ from garrison.wire.client_keys import KeyEntry
 from garrison.wire.names import EnrollRefusal, check_groups, compare_versions, is_valid_name
 
 MAX_REQUEST_BYTES = 69632
-"""Limit of stock agents and managers. Half of it refuses valid lists of groups; twice as much lets unknown peers take
+"""Limit of stock agents and managers. Halving it refuses valid lists of groups; doubling it lets unknown peers take
 more memory."""
 
 SOURCE = "src"

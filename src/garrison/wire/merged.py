@@ -16,7 +16,7 @@ from garrison.ground.errors import PeerError
 from garrison.wire.control import PREFIX
 
 CHUNK_BYTES = 900
-"""Size in stock managers. Half of it doubles the number of messages; twice as much loses more over UDP at once."""
+"""Size in stock managers. Halving it doubles the number of messages; doubling it loses more over UDP at once."""
 
 MAX_PATH_BYTES = 200
 """Limit of agents. Half of it excludes valid files; agents refuse a bundle with longer paths."""

@@ -16,7 +16,7 @@ import re
 from enum import StrEnum
 
 MAX_MESSAGE_BYTES = 65_536
-"""Half of it cuts long messages; twice as much is longer than one event can be."""
+"""Halving it cuts long messages; doubling it is longer than one event can be."""
 
 MAX_PRIORITY_DIGITS = 8
 """A valid priority has three digits. Halved, padded ones stay in the log; doubled, more text is taken for one."""

@@ -20,11 +20,11 @@ from garrison.workers.frames import ProcessFrameReader, encode_frame
 from garrison.workers.messages import AskChild, ChildAnswer, Message, NoAnswer, Question, Value
 
 MAX_WAITING_BYTES = 32 << 20
-"""Unsent data. It holds a change of a hundred thousand agents. Half of it cuts off busy processes; twice needs more
-memory when a process hangs."""
+"""Unsent data. It holds a change of a hundred thousand agents. Halving it cuts off busy processes; doubling it needs
+more memory when a process hangs."""
 
 HIGH_BYTES = 2 << 20
-"""From this size on `has_room` is False. Half of it delays reports more often; twice needs more memory."""
+"""From this size on `has_room` is False. Halving it delays reports more often; doubling it needs more memory."""
 
 log = logging.getLogger(__name__)
 

@@ -20,17 +20,18 @@ from garrison.pipeline.event_batch import MAX_EVENT_BYTES, MAX_EVENTS, Event, en
 from garrison.workers.frames import ProcessFrameReader, encode_frame
 
 HIGH_BYTES, LOW_BYTES = 256 << 10, 64 << 10
-"""Unsent data at which the stream is full, and has room again. Half of it pauses agents more often; twice loses more
-events with a killed process."""
+"""Unsent data at which the stream is full, and has room again. Halving it pauses agents more often; doubling it loses
+more events with a killed process."""
 
 BATCH_WITHIN_S = 0.004
-"""An event waits this long for others. Half of it makes smaller batches, which cost more time; twice delays alerts."""
+"""An event waits this long for others. Halving it makes smaller batches, which cost more time; doubling it delays
+alerts."""
 
 log = logging.getLogger(__name__)
 
 
 class EventSender(asyncio.Protocol):
-    """The sending end."""
+    """Sends events in batches to another process of this node."""
 
     def __init__(self, lost: Callable[[], None] = lambda: None) -> None:
         self._lost = lost

@@ -13,7 +13,7 @@ import struct
 from garrison.ground.errors import PeerError
 
 MAX_FRAME_BYTES = 1 << 20
-"""Half of it may refuse large configurations; twice needs more memory for each process."""
+"""Halving it may refuse large configurations; doubling it needs more memory for each process."""
 
 _LENGTH = struct.Struct("<I")
 

@@ -12,13 +12,14 @@ from garrison.channel.listen_server import RESERVED_FILES, max_agents
 from garrison.config.model import InternalOptions
 
 AGENT_BYTES = 12_000
-"""Memory of one connected agent. Half of it promises more agents than fit; twice refuses agents that would fit."""
+"""Memory of one connected agent. Halving it promises more agents than fit; doubling it refuses agents that would
+fit."""
 
 NODE_BYTES = 512 << 20
 """Memory of a node without agents: ruleset, engine, processes. Half or twice of it has the same effects."""
 
 MAX_ACCEPTORS = 64
-"""Half of it limits nodes with very many agents; twice allows more processes than cores can serve."""
+"""Halving it limits nodes with very many agents; doubling it allows more processes than cores can serve."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

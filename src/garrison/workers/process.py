@@ -23,7 +23,7 @@ log = logging.getLogger(__name__)
 Begin = TypeVar("Begin")
 
 FORCED_END_AFTER_S = 30
-"""Time for a child to end after the hub is gone. Half of it may lose events on a slow disk; twice keeps a process
+"""Time for a child to end after the hub is gone. Halving it may lose events on a slow disk; doubling it keeps a process
 that hangs."""
 
 

@@ -26,20 +26,20 @@ from garrison.workers.control_link import Answering, ControlLink
 from garrison.workers.messages import ChildFailed, EndChild, Message
 
 END_WITHIN_S = 25.0
-"""An acceptor reads the remaining data of its agents first. Half of it may lose some of it; twice lets a process that
-hangs delay a restart."""
+"""An acceptor reads the remaining data of its agents first. Halving it may lose some of it; doubling it lets a process
+that hangs delay a restart."""
 
 LATE_S = 5.0
-"""A hub that was blocked for this time has not read its children's messages. Half of it excuses children more often;
-twice may kill a child because the hub was blocked."""
+"""A hub that was blocked for this time has not read its children's messages. Halving it excuses children more often;
+doubling it may kill a child because the hub was blocked."""
 
 SILENT_FOR_S = 30.0
-"""A child that sends nothing for this time is killed, because it sends figures twice a second. Half of it kills
-children on an overloaded host; twice leaves agents longer with one that hangs."""
+"""A child that sends nothing for this time is killed, because it sends figures twice a second. Halving it kills
+children on an overloaded host; doubling it leaves agents longer with one that hangs."""
 
 STEADY_AFTER_S = 60.0
-"""After this time the backoff begins again. Half of it restarts a failing child more often; twice delays the restart
-of one that fails rarely."""
+"""After this time the backoff begins again. Halving it restarts a failing child more often; doubling it delays the
+restart of one that fails rarely."""
 
 log = logging.getLogger(__name__)
 

@@ -25,17 +25,17 @@ from garrison.ground.tasks import start
 from garrison.wire.agent_frame import MAX_ENVELOPE_BYTES, FrameReader, encode_frame
 
 CONNECT_TIMEOUT_S = 10.0
-"""Half of it fails on slow links; twice as much delays the switch from a dead manager to the next one."""
+"""Halving it fails on slow links; doubling it delays the switch from a dead manager to the next one."""
 
 READ_BYTES = 65536
-"""Half of it doubles the system calls of a large transfer; twice as much holds more memory for each read."""
+"""Halving it doubles the system calls of a large transfer; doubling it holds more memory for each read."""
 
 SOCKET_BUFFER_BYTES = MAX_ENVELOPE_BYTES + 512
-"""Half of it loses the largest messages over UDP; twice as much takes kernel memory without a use."""
+"""Halving it loses the largest messages over UDP; doubling it takes kernel memory without a use."""
 
 MAX_PENDING_BYTES = 4 * 1024 * 1024
-"""A peer that reads nothing is disconnected beyond this. Half of it may drop a slow manager during many large answers;
-twice as much takes more memory on the host."""
+"""A peer that reads nothing is disconnected beyond this. Halving it may drop a slow manager during many large answers;
+doubling it takes more memory on the host."""
 log = logging.getLogger(__name__)
 _LINGER_NONE = struct.pack("ii", 1, 0)
 

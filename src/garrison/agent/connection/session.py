@@ -42,15 +42,15 @@ from garrison.wire import control
 from garrison.wire.client_keys import KeyEntry
 
 SHORT_CONNECTION_S = 1.0
-"""A connection that ended sooner is followed by a pause of this length. Half of it doubles the load when a manager closes
-every connection; twice as much delays the events after a short fault."""
+"""A connection that ended sooner is followed by a pause of this length. Halving it doubles the load when a manager
+closes every connection; doubling it delays the events after a short fault."""
 
 ENROLL_PAUSE_STEP_S = 5.0
-"""The pause between enrollment rounds grows by this. Half of it doubles the requests of many new agents; twice as much
+"""The pause between enrollment rounds grows by this. Halving it doubles the requests of many new agents; doubling it
 delays an agent whose manager starts a little later."""
 
 MAX_ENROLL_PAUSE_S = 60.0
-"""Half of it doubles the requests during a long outage; twice as much delays the enrollment after it."""
+"""Halving it doubles the requests during a long outage; doubling it delays the enrollment after it."""
 
 
 class SessionPhase(Enum):

@@ -23,11 +23,11 @@ from garrison.ground.clock import Clock
 from garrison.ground.tasks import first_of
 
 SETTLE_S = 0.2
-"""Interval at which the agent asks the kernel what the peer acknowledged. Half of it wakes a busy agent twice as often;
-twice as much sends more events again after a kill."""
+"""Interval at which the agent asks the kernel what the peer acknowledged. Halving it wakes a busy agent twice as often;
+doubling it sends more events again after a kill."""
 
 GOODBYE_S = 1.5
-"""Time for the last messages of an ending agent. Half of it may lose the output of commands on a slow link; twice as much
+"""Time for the last messages of an ending agent. Halving it may lose the output of commands on a slow link; doubling it
 delays a restart when the manager hangs."""
 
 

@@ -44,18 +44,18 @@ NO_SOURCE = (
 )
 
 POLL_S = 0.2
-"""Half of it doubles the load of quiet files; twice as much doubles the delay of an event."""
+"""Halving it doubles the load of quiet files; doubling it doubles the delay of an event."""
 
 RESCAN_S = 2.0
-"""Half of it doubles the cost of searching patterns; twice as much delays the first lines of a new file."""
+"""Halving it doubles the cost of searching patterns; doubling it delays the first lines of a new file."""
 
 SAVE_S = 5.0
-"""Interval of saving positions. Half of it writes to the disk twice as often; twice as much repeats more events after a
+"""Interval of saving positions. Halving it writes to the disk twice as often; doubling it repeats more events after a
 kill."""
 
 NO_SOURCE_AFTER_S = 60.0
-"""An agent without any log source warns after this time. Half of it warns at the first start of an agent whose groups
-name its logs; twice as much keeps operators waiting for the reason."""
+"""An agent without any log source warns after this time. Halving it warns at the first start of an agent whose groups
+name its logs; doubling it keeps operators waiting for the reason."""
 
 INTERVAL_S = 60.0
 """Length of the `interval` statistics; stock agents have the same."""

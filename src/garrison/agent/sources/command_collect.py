@@ -18,13 +18,13 @@ from garrison.config.model import LocalfileConfig
 from garrison.wire.event_line import WireEvent, encode_event
 
 CHUNK_BYTES = 65536
-"""Half of it doubles the reads of long output; twice as much holds more memory for each read."""
+"""Halving it doubles the reads of long output; doubling it holds more memory for each read."""
 
 MAX_OUTPUT_BYTES = 1024 * 1024
-"""Half of it may cut the output of honest commands; twice as much lets one command fill the event buffer."""
+"""Halving it may cut the output of honest commands; doubling it lets one command fill the event buffer."""
 
 COMMAND_TIMEOUT_S = 60.0
-"""Half of it may kill slow commands, such as a search of the disk; twice as much keeps hanging ones for longer."""
+"""Halving it may kill slow commands, such as a search of the disk; doubling it keeps hanging ones for longer."""
 
 
 class CommandSource:

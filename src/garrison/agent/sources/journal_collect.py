@@ -26,13 +26,13 @@ from garrison.ground.log import printable
 from garrison.wire.event_line import WireEvent, encode_event
 
 CHUNK_BYTES = 65536
-"""Half of it reads the journal more slowly; twice as much delays other sources for longer."""
+"""Halving it reads the journal more slowly; doubling it delays other sources for longer."""
 
 MAX_ENTRY_BYTES = 1 << 20
-"""An entry may hold a core dump. Half of it may lose long messages; twice as much takes more memory on every host."""
+"""An entry may hold a core dump. Halving it may lose long messages; doubling it takes more memory on every host."""
 
 RETRY_S = 10.0
-"""Pause between two starts of the child. Half of it fills the log of a host with a broken journal; twice as much delays
+"""Pause between two starts of the child. Halving it fills the log of a host with a broken journal; doubling it delays
 events after a short fault."""
 
 MISSING = (

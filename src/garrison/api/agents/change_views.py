@@ -24,8 +24,7 @@ from garrison.ground.errors import Refused
 Answer = dict[str, Any]
 
 MAX_NAME = 128
-"""The registry's limit on names. Half of it refuses valid names; twice as long lets the registry refuse them
-later."""
+"""The registry's limit on names. Halving it refuses valid names; doubling it lets the registry refuse them later."""
 
 IN_GROUP = result_texts("agents", "were assigned")
 OUT_OF_GROUP = result_texts("agents", "were removed from the group")

@@ -26,16 +26,16 @@ from garrison.search.match import Test, agent_of, matcher
 
 EVENTS = "text/event-stream; charset=utf-8"
 STAT_EVERY_S = 5.0
-"""Half of it sends twice as many events; twice as long delays the counters that a reader sees."""
+"""Halving it sends twice as many events; doubling it delays the counters that a reader sees."""
 
 COMMENT_EVERY_S = 15.0
-"""Half of it sends twice as many comments; twice as long lets more proxies close a quiet stream."""
+"""Halving it sends twice as many comments; doubling it lets more proxies close a quiet stream."""
 
 CHECK_EVERY_S = 3.0
-"""Half of it checks the token twice as often; twice as long lets a revoked reader see alerts for longer."""
+"""Halving it checks the token twice as often; doubling it lets a revoked reader see alerts for longer."""
 
 WAIT_S = 1.0
-"""Half of it wakes quiet streams twice as often; twice as long delays counters and the check of the token."""
+"""Halving it wakes quiet streams twice as often; doubling it delays counters and the check of the token."""
 
 MAX_AT_ONCE = 100
 """Alerts handled in one step. Half of it slows busy streams; twice as many delay everything else on the event loop."""

@@ -12,7 +12,7 @@ from garrison.ground.errors import Refused
 from garrison.ground.questions import Via, encode, read_question
 
 MAX_ANSWER_BYTES = 900_000
-"""Limit on an answer to another node. Half of it refuses more long lists; twice as much exceeds the engine's 1 MB."""
+"""Limit on an answer to another node. Halving it refuses more long lists; doubling it exceeds the engine's 1 MB."""
 
 
 async def answer_node(dispatcher: Dispatcher, data: bytes) -> bytes:

@@ -16,7 +16,7 @@ from garrison.ground.log import LevelCounter
 from garrison.registry.statuses.model import by_state
 
 LAG_WITHIN_S = 1.0
-"""Half of it leaves the lag out on slow lines; twice as long delays the metrics while the engine hangs."""
+"""Halving it leaves the lag out on slow lines; doubling it delays the metrics while the engine hangs."""
 
 
 class NodeFigures:

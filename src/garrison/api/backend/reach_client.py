@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from garrison.api.questions import Reachability
 
 WITHIN_S = 2.0
-"""Half of it calls slow but good lines silent; twice as long delays the answer for addresses that drop packets."""
+"""Halving it calls slow but good lines silent; doubling it delays the answer for addresses that drop packets."""
 
 MAX_ADDRESSES = 8
 """Addresses shown for one name. Half of it hides more of a long list; twice as many make the answer longer."""

@@ -57,11 +57,11 @@ from garrison.search.stream_serve import AlertStream
 from garrison.shared.sync import SharedFiles
 
 SAMPLE_EVERY_S = 60.0
-"""Half of it reads the status twice as often; twice as long counts more events in the next hour."""
+"""Halving it reads the status twice as often; doubling it counts more events in the next hour."""
 
 RESTART_AFTER_S = 0.5
-"""Delay before a restart, so that the answer is sent first. Half of it may lose the answer on a slow line; twice as
-long delays each restart."""
+"""Delay before a restart, so that the answer is sent first. Halving it may lose the answer on a slow line; doubling it
+delays each restart."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

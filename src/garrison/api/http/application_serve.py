@@ -44,8 +44,8 @@ log = logging.getLogger(__name__)
 
 LOG_IN, RUN_AS = "/security/user/authenticate", "/security/user/authenticate/run_as"
 GLOBAL_FACTOR = 10
-"""Limit of all clients together, as a multiple of one client's. Half of it lets five busy clients lock out the
-others; twice as much allows twice the load."""
+"""Limit of all clients together, as a multiple of one client's. Halving it lets five busy clients lock out the others;
+doubling it allows twice the load."""
 
 MAX_CONTEXT_BYTES = 8192
 """Half of it refuses log-ins with long lists of groups; twice as many make each log-in compare more values."""

@@ -14,7 +14,7 @@ from garrison.api.http.codes import CODES, REGISTRY_CODES, REMEDIATIONS, TITLES
 from garrison.ground.errors import EngineAway, EngineLost, FabricError, GarrisonError, Refused, StoreError
 
 MAX_DETAIL = 1000
-"""Half of it cuts off more lists of faults; twice as long makes error answers longer."""
+"""Halving it cuts off more lists of faults; doubling it makes error answers longer."""
 
 BUSY = 6001
 LOG_FILE = "logs/ossec.log"

@@ -27,7 +27,7 @@ MAX_FILE_BYTES = 1 << 20
 """Half of it refuses very large files; twice as many let a wrong file take more memory at the start."""
 
 DAYS = 365
-"""Lifetime of the certificate. Half of it needs a renewal twice a year; twice as long helps a thief of the key for
+"""Lifetime of the certificate. Halving it needs a renewal twice a year; doubling it helps a thief of the key for
 longer."""
 
 

@@ -21,7 +21,7 @@ MAX_BYTES = 2 << 20
 """Half of it shows less of a log with long lines; twice as many double the memory of a call."""
 
 MAX_LIMIT = 500
-"""Lines of a page, as in 4.x. Half of it breaks programs that ask for 500; twice as many only make longer answers."""
+"""Lines of a page, as in 4.x. Halving it breaks programs that ask for 500; doubling it only make longer answers."""
 
 LEVELS = ("critical", "debug", "debug2", "error", "info", "warning")
 SHAPE = shape_of(["timestamp", "tag", "level", "description"], order="-timestamp")

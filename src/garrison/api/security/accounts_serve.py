@@ -35,14 +35,14 @@ twice as long."""
 
 
 MAX_PASSWORD_CHARS = 1024
-"""Half of it still covers every valid password; twice as many only let an attacker send more data."""
+"""Halving it still covers every valid password; doubling it only let an attacker send more data."""
 
 
 HASHING_NICENESS = 5
-"""Half of it delays the agents' port when many log in at once; twice as much delays log-ins on a busy host."""
+"""Halving it delays the agents' port when many log in at once; doubling it delays log-ins on a busy host."""
 
 RENEWED_FOR_S = 12 * 3600
-"""Time after the password during which tokens are renewed. Half of it asks people twice a day; twice as long helps
+"""Time after the password during which tokens are renewed. Halving it asks people twice a day; doubling it helps
 thieves of a token."""
 
 

@@ -49,15 +49,15 @@ log = logging.getLogger(__name__)
 
 BUCKET, DOCUMENT, KEYS, REPLACES = "security", "document", "keys", "replaces"
 MAX_REPLACED = 100
-"""Digests of former keys. Half of it makes a long absent node need one more recovery; twice as many only take more
+"""Digests of former keys. Halving it makes a long absent node need one more recovery; doubling it only take more
 space."""
 
 CHANGE_WITHIN_S = 12.0
-"""Time to wait for the engine. Half of it fails while a lost leader is replaced, which takes up to 10 s; twice as
-long delays the error."""
+"""Time to wait for the engine. Halving it fails while a lost leader is replaced, which takes up to 10 s; doubling it
+delays the error."""
 
 RETRY_S = 0.2
-"""Half of it asks a busy engine twice as often; twice as long delays changes after an election."""
+"""Halving it asks a busy engine twice as often; doubling it delays changes after an election."""
 
 LOOKUPS_PER_S = 20
 """Half of it refuses more new tokens that this node does not know yet; twice as many let invalid tokens load the

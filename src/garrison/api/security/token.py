@@ -21,7 +21,7 @@ MAX_TOKEN_CHARS = 8192
 """Half of it refuses tokens with very many roles; twice as many let a caller make the node parse more."""
 
 MAX_CLOCK_DIFFERENCE_S = 60
-"""Allowed difference between the clocks of two nodes. Half of it refuses more new tokens; twice as long accepts worse
+"""Allowed difference between the clocks of two nodes. Halving it refuses more new tokens; doubling it accepts worse
 clocks."""
 
 

@@ -94,7 +94,7 @@ class NodeSettings:
     shared: _Digests = field(default_factory=dict)
     """Shared file -> digest; the digest of a secret is an HMAC."""
     own: _Digests = field(default_factory=dict)
-    """File of this host alone -> HMAC."""
+    """The HMAC of each file that is not shared between nodes, by path."""
     version: VersionNumber = 0
     """The pushed version that the node uses."""
     refused: _Text = ""

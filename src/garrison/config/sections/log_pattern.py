@@ -18,7 +18,7 @@ import pcre2
 import re2
 
 MAX_MEMORY_BYTES = 256 << 10
-"""Memory of one RE2 expression. Half of it slows large expressions down; twice as much takes memory on every host."""
+"""Memory of one RE2 expression. Halving it slows large expressions down; doubling it takes memory on every host."""
 
 MAX_COUNTED_BYTES = 4096
 """Bytes of a line that PCRE2 reads. Half as many miss more matches; twice as many double the cost of a slow search."""

@@ -35,7 +35,7 @@ _MAX_LAYOUT = 4_096
 """Characters of a layout. Half as many may refuse detailed ones; twice as many make each alert more costly."""
 
 _MIN_ROTATE_S = 600
-"""Half of it allows twice as many files; twice as much refuses intervals of existing configurations."""
+"""Halving it allows twice as many files; doubling it refuses intervals of existing configurations."""
 
 _MAX_SESSIONS, _MAX_SESSION_S, _MAX_BEFORE_REFUSAL = 500, 31_536_000, 65_534
 """The limits of a stock manager, so that both read `<rule_test>` alike."""

@@ -21,7 +21,7 @@ from garrison.config.sections.reading import Section, whole
 from garrison.config.xml import XmlElement
 
 MAX_TIMEOUT_S = 7 * 24 * 3_600
-"""Half of it refuses blocks of a week; twice as much keeps a wrongly blocked address for longer."""
+"""Halving it refuses blocks of a week; doubling it keeps a wrongly blocked address for longer."""
 
 MAX_OFFENSES = 5
 """Half as many may refuse existing configurations; twice as many count only after the fifth offense."""

@@ -107,7 +107,7 @@ class GetEntry(Question[FoundEntry], frozen=True):
 
 
 class EntryPage(Struct, frozen=True):
-    """Entries by key from the gateway `gate`. `epoch` and `position` are those of its `GatewayTable`."""
+    """One page of a bucket. `gate` names the gateway; `GetChanges` continues there from `epoch` and `position`."""
 
     gate: Name
     epoch: _Short

@@ -13,18 +13,18 @@ from garrison.ground.limits.rate import RateLimit
 from garrison.ground.limits.source_queue import P, SourceQueue
 
 MAX_UNFINISHED = 256
-"""Half of it admits fewer agents at a time while the engine is slow; twice sends it more questions at once."""
+"""Halving it admits fewer agents at a time while the engine is slow; doubling it sends it more questions at once."""
 
 MAX_IN_LINE = 8192
-"""Half of it drops connections of a large fleet that returns at once; twice needs more memory and open files."""
+"""Halving it drops connections of a large fleet that returns at once; doubling it needs more memory and open files."""
 
 STAY_S = 60.0
-"""A stock agent waits this long for the answer to its hello. Half of it drops agents that still wait; twice keeps
+"""A stock agent waits this long for the answer to its hello. Halving it drops agents that still wait; doubling it keeps
 connections that agents have given up."""
 
 BURST_S = 0.2
-"""Tokens are kept for this time while no agent connects. Half of it delays small groups of agents; twice admits larger
-groups at once."""
+"""Tokens are kept for this time while no agent connects. Halving it delays small groups of agents; doubling it admits
+larger groups at once."""
 
 
 class AdmissionQueue(SourceQueue[P]):

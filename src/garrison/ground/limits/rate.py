@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections import OrderedDict
 
 MAX_KEYS = 4096
-"""Keys of a `RateLimit`. Half of it gives a flood from many addresses new bursts earlier; twice doubles the memory."""
+"""Keys of a `RateLimit`. Halving it gives a flood from many addresses new bursts earlier; doubling it doubles the
+memory."""
 
 MAX_CLIENTS = 10_000
 """Keys of a `WindowLimit`. Half of it lets an attack with many addresses push out a block earlier; twice as many double

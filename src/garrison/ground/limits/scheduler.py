@@ -14,14 +14,15 @@ from collections import OrderedDict
 from typing import Generic, TypeVar
 
 MAX_EVENTS = 512
-"""Some tens of milliseconds with analysis. Half of it costs more time for scheduling; twice delays everything else."""
+"""Some tens of milliseconds with analysis. Halving it costs more time for scheduling; doubling it delays everything
+else."""
 
 MIN_TURN = 32
-"""Each peer counts as at least this many events, because a few large messages take as long. Half of it allows longer
-turns; twice serves fewer peers in a turn."""
+"""Each peer counts as at least this many events, because a few large messages take as long. Halving it allows longer
+turns; doubling it serves fewer peers in a turn."""
 
 MAX_WAITING = 2048
-"""Half of it makes long turns more frequent when a large fleet sends at once; twice needs more memory then."""
+"""Halving it makes long turns more frequent when a large fleet sends at once; doubling it needs more memory then."""
 
 P = TypeVar("P")
 

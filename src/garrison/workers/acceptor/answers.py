@@ -32,7 +32,8 @@ from garrison.workers.messages import (
 )
 
 PART_BYTES = 256 << 10
-"""Part of a bundle in one answer. Half of it needs twice as many questions; twice delays other messages longer."""
+"""Part of a bundle in one answer. Halving it needs twice as many questions; doubling it delays other messages
+longer."""
 
 
 class AcceptorAnswers:

@@ -32,10 +32,10 @@ from garrison.workers.supervisor import Child, ChildRole, run_together
 MODULE = "garrison.workers.acceptor.serve"
 
 MAX_NAMED = 20
-"""Agents in the log line about a lost acceptor. Half of it hides some; twice makes the line hard to read."""
+"""Agents in the log line about a lost acceptor. Halving it hides some; doubling it makes the line hard to read."""
 
 CHECK_BUNDLES_EVERY_S = 1.0
-"""Half of it compares the bundles twice as often; twice delays changes of groups."""
+"""Halving it compares the bundles twice as often; doubling it delays changes of groups."""
 
 log = ProgramAdapter(__name__, "wazuh-remoted")
 

@@ -14,11 +14,11 @@ from garrison.workers.messages import AcceptorFigures, Question, Value
 from garrison.workers.supervisor import Child
 
 ANSWER_WITHIN_S = 1.5
-"""Time for an acceptor's answer. Half of it moves agents away from a busy acceptor; twice delays agents while one
+"""Time for an acceptor's answer. Halving it moves agents away from a busy acceptor; doubling it delays agents while one
 hangs."""
 
 REST_WITHIN_S = 5.0
-"""Time to take the last events of acceptors at the end. Half of it may lose some on a slow disk; twice delays a
+"""Time to take the last events of acceptors at the end. Halving it may lose some on a slow disk; doubling it delays a
 restart."""
 
 NO_FIGURES = AcceptorFigures(0, 0, 0, 0, 0, 0)

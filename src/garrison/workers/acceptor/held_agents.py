@@ -10,7 +10,8 @@ from collections import OrderedDict
 from garrison.registry.model import Agent
 
 MAX_LOOKED_UP = 4096
-"""Agents that were looked up and are not connected. Half of it looks up more of them twice; twice needs more memory."""
+"""Agents that were looked up and are not connected. Halving it looks up more of them twice; doubling it needs more
+memory."""
 
 DEFAULT_GROUPS = ("default",)
 

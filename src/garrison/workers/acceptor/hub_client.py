@@ -37,10 +37,12 @@ from garrison.workers.messages import (
 )
 
 REPORT_WITHIN_S = 0.05
-"""Reports are collected for this time. Half of it sends more messages; twice shows changes of the status later."""
+"""Reports are collected for this time. Halving it sends more messages; doubling it shows changes of the status
+later."""
 
 MAX_KEPT_BUNDLE_BYTES = 64 << 20
-"""Bundles in memory. Half of it reads some again when many groups change; twice needs more memory in each acceptor."""
+"""Bundles in memory. Halving it reads some again when many groups change; doubling it needs more memory in each
+acceptor."""
 HUB_AWAY = "the node is restarting"
 
 
@@ -115,7 +117,7 @@ class HubPorts:
     # -- keys and bundles
 
     def agent(self, identity: str) -> Agent | None:
-        """As of `AgentKeys`."""
+        """See `AgentKeys`."""
         return self.held.get(identity)
 
     def by_address(self, ip: str) -> Agent | None:
@@ -123,11 +125,11 @@ class HubPorts:
         return None
 
     async def find(self, identity: str) -> Agent | None:
-        """As of `AgentKeys`."""
+        """See `AgentKeys`."""
         return self._known(await self._link.ask(LookUpAgent(identity, None)))
 
     async def find_address(self, ip: str) -> Agent | None:
-        """As of `AgentKeys`."""
+        """See `AgentKeys`."""
         return self._known(await self._link.ask(LookUpAgent(None, ip)))
 
     def _known(self, answer: object) -> Agent | None:
@@ -140,7 +142,7 @@ class HubPorts:
         return answer.agent
 
     def bundle(self, groups: tuple[str, ...]) -> HubBundle | None:
-        """As of `Bundles`."""
+        """See `Bundles`."""
         md5 = self.held.sum_of(groups)
         return HubBundle(groups, md5, self._reader.read) if md5 is not None else None
 

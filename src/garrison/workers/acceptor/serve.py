@@ -41,11 +41,11 @@ from garrison.workers.messages import (
 from garrison.workers.process import HubChild, begin_logs, begin_process
 
 FIGURES_EVERY_S = 0.5
-"""Half of it sends twice as many messages; twice shows older figures in the status."""
+"""Halving it sends twice as many messages; doubling it shows older figures in the status."""
 
 FLUSH_WITHIN_S = 8.0
-"""Time to send the remaining events to the hub at the end. Half of it may lose some on a slow disk; twice delays a
-restart."""
+"""Time to send the remaining events to the hub at the end. Halving it may lose some on a slow disk; doubling it delays
+a restart."""
 
 log = logging.getLogger(__name__)
 

@@ -36,8 +36,8 @@ from garrison.workers.supervisor import Child, ChildRole, run_together
 MODULE = "garrison.workers.analyzer.serve"
 
 MAX_SENT_AT_ONCE = 500
-"""Agents whose facts a new analyzer gets before the hub waits for it. Half of it starts slower; twice delays other
-work."""
+"""Agents whose facts a new analyzer gets before the hub waits for it. Halving it starts slower; doubling it delays
+other work."""
 
 log = logging.getLogger(__name__)
 
@@ -69,7 +69,7 @@ class AnalyzerClient:
         self.give: Callable[[ResponseOrder], None] = lambda order: None
         """Carries out the active responses that rules order."""
         self.ask: Callable[[DumpRequest], None] = lambda request: None
-        """As of `EventPipeline`."""
+        """See `EventPipeline`."""
         self.hand: Callable[[AlertBatch], None] = lambda batch: None
         """Gets alerts while a client watches them live."""
         role = ChildRole(
@@ -161,18 +161,18 @@ class AnalyzerClient:
             self._child.send(messages.AgentRemoved(agent.id))
 
     def turn(self, min_level: int | None) -> None:
-        """As of `AlertTap`."""
+        """See `AlertTap`."""
         self._min_level = min_level
         self._child.send(messages.WatchAlerts(min_level))
 
     # -- see `AlertSink`
 
     def accept_remaining(self) -> None:
-        """As of `AlertSink`."""
+        """See `AlertSink`."""
         self._child.send(messages.TakeAllEvents())
 
     def counts(self) -> AlertCounts:
-        """As of `AlertSink`."""
+        """See `AlertSink`."""
         return self._earlier_counts + self.events.figures.counts
 
     @property

@@ -24,8 +24,8 @@ from garrison.workers.event_link import EventSender
 from garrison.workers.messages import AnalyzerFigures
 
 MAX_UNWRITTEN_BYTES = 64 << 20
-"""Events that are kept for the next analyzer. Half of it may lose some when an analyzer is killed while its disk
-hangs; twice needs twice the memory then."""
+"""Events that are kept for the next analyzer. Halving it may lose some when an analyzer is killed while its disk hangs;
+doubling it needs twice the memory then."""
 
 NO_FIGURES = AnalyzerFigures(0, 0, 0, AlertCounts(), 0, 0, 0, 0, {}, True, True, True, "", "", ())
 
@@ -141,16 +141,16 @@ class AnalyzerEvents:
 
     @property
     def failed(self) -> int:
-        """As of `EventPipeline`."""
+        """See `EventPipeline`."""
         return self.figures.failed
 
     @property
     def unfinished(self) -> int:
-        """As of `EventPipeline`."""
+        """See `EventPipeline`."""
         return self.figures.unfinished
 
     def offer(self, batch: Sequence[AgentEvent]) -> bool:
-        """As of `EventPipeline`."""
+        """See `EventPipeline`."""
         for event in batch:
             agent = event.agent
             location = internal_location(agent.id, agent.name, agent.ip, event.location)
@@ -158,13 +158,13 @@ class AnalyzerEvents:
         return self.has_room()
 
     def offer_batch(self, batch: bytes) -> int:
-        """As of `EventPipeline`. The batch is passed on unchanged."""
+        """See `EventPipeline`. The batch is passed on unchanged."""
         count = count_events(batch)
         self._send(batch)
         return count
 
     def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
-        """As of `EventPipeline`."""
+        """See `EventPipeline`."""
         at, location = self._clock.now().timestamp(), sender.encode()
         self._count_own(len(lines))
         for line in lines:
@@ -172,7 +172,7 @@ class AnalyzerEvents:
         return self.has_room()
 
     def tell(self, agent: Agent, source: bytes, text: bytes, at: float) -> None:
-        """As of `EventPipeline`."""
+        """See `EventPipeline`."""
         self._count_own(1)
         self._send(("1", internal_location(agent.id, agent.name, agent.ip, source), text, at))
 

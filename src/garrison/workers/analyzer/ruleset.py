@@ -33,26 +33,26 @@ class AnalyzerRuleset:
 
     @property
     def rules(self) -> int:
-        """As of `RulesetReloader`."""
+        """See `RulesetReloader`."""
         return self._figures().rules
 
     @property
     def fault(self) -> str:
-        """As of `RulesetReloader`."""
+        """See `RulesetReloader`."""
         return self._figures().fault
 
     @property
     def faults(self) -> tuple[str, ...]:
-        """As of `RulesetReloader`."""
+        """See `RulesetReloader`."""
         return self._figures().faults
 
     @property
     def is_judging(self) -> bool:
-        """As of `RulesetReloader`."""
+        """See `RulesetReloader`."""
         return self._figures().is_judging
 
     def forgotten(self) -> Mapping[str, int]:
-        """As of `RulesetReloader`."""
+        """See `RulesetReloader`."""
         return self._figures().forgotten
 
     def files_changed(self) -> None:

@@ -42,10 +42,11 @@ from garrison.workers.messages import (
 from garrison.workers.process import HubChild, begin_logs, begin_process
 
 FIGURES_EVERY_S = 0.25
-"""Half of it sends twice as many messages; twice keeps written events longer in the hub's memory."""
+"""Halving it sends twice as many messages; doubling it keeps written events longer in the hub's memory."""
 
 FINISH_WITHIN_S = 8.0
-"""Time to analyze the remaining events at the end. Half of it may lose some on a slow disk; twice delays a restart."""
+"""Time to analyze the remaining events at the end. Halving it may lose some on a slow disk; doubling it delays a
+restart."""
 
 log = logging.getLogger(__name__)
 
