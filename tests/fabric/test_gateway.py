@@ -318,7 +318,7 @@ async def test_questions_of_no_known_form_are_refused(tmp_path: Path) -> None:
         ):
             message = await w1.client().request(f"gate.w1.any.{command}", data, timeout=60)
             with pytest.raises((Refused, FabricError)):
-                messages.decode_answer(message.data.removeprefix(b"+"))
+                messages.decode_answer(message.data.removeprefix(b"+"), dict)
 
 
 @played

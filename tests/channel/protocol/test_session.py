@@ -260,9 +260,7 @@ def test_what_waits_for_an_answer_is_bounded() -> None:
         effects += session.receive(encode_frame(b"x" * 60000), 0, 0)
         if session.closed:
             break
-    assert session.closed and texts(effects) == [
-        "Peer 10.0.0.9 sends too much data before it is admitted."
-    ]
+    assert session.closed and texts(effects) == ["Peer 10.0.0.9 sends too much data before it is admitted."]
 
 
 def test_hostile_control_text_is_escaped() -> None:
