@@ -31,7 +31,7 @@ them."""
 UNKNOWN_NODE = 1730
 
 T = TypeVar("T", bound=SearchResult)
-Counted = TypeVar("Counted", FoundAlerts, CountedAlerts, CountedValues)
+Counted = TypeVar("Counted", bound=FoundAlerts | CountedAlerts | CountedValues)
 
 
 class SearchPort(Protocol):
