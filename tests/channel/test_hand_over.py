@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.channel import intake_server
+from garrison.channel import intake_server, listen_server
 from garrison.channel.draining_connections import CLOSE_AFTER_S, CLOSE_AT_LAST_S
 from garrison.channel.intake_server import MAX_FULL_S
 from garrison.ground.tasks import start
@@ -205,6 +205,25 @@ def test_events_over_udp_are_kept_without_room_up_to_a_limit(
             await until(lambda: (len(node.events), node.server.dropped_events()) == (21, 10))
             node.free.set()
             await until(lambda: "10 events of agents over UDP were lost" in caplog.text)
+            agent.close()
+
+    scene(play())
+
+
+def test_datagrams_that_the_kernel_dropped_are_in_the_log(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(listen_server, "UDP_RECEIVE_BYTES", 4096)
+
+    async def play() -> None:
+        async with running(Node(tmp_path, protocols=BOTH)) as node:
+            agent = UdpAgent(WEB, node.port)
+            agent.send(control.encode_startup("v4.14.7"))
+            await agent.receive()
+            for line in numbered(100):
+                agent.send(line)
+            await node.clock.advance(2)
+            await until(lambda: f"{100 - len(node.events)} datagrams of agents were lost" in caplog.text)
             agent.close()
 
     scene(play())

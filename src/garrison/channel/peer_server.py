@@ -7,6 +7,7 @@ import contextlib
 import fcntl
 import logging
 import socket
+import struct
 import sys
 import termios
 from collections import OrderedDict
@@ -35,6 +36,17 @@ doubling it lets a flood delay the end."""
 UDP_IDLE_S = 900.0
 """A UDP agent that is silent for this time is forgotten. Halving it disconnects agents that the reference still calls
 connected; doubling it keeps lost agents longer."""
+
+SO_MEMINFO, MEMINFO_BYTES, MEMINFO_DROPS = 55, 36, 8
+"""A Linux socket option that Python does not name. It returns nine numbers; the last one counts lost datagrams."""
+
+
+def dropped_datagrams(opened: socket.socket) -> int:
+    """Number of datagrams that found the socket's buffer full; 0 where the system cannot tell."""
+    if sys.platform != "linux" or opened.fileno() < 0:
+        return 0
+    numbers = opened.getsockopt(socket.SOL_SOCKET, SO_MEMINFO, MEMINFO_BYTES)
+    return int(struct.unpack("=9I", numbers)[MEMINFO_DROPS]) if len(numbers) == MEMINFO_BYTES else 0
 
 
 class Peer(Protocol):
@@ -415,6 +427,7 @@ class UdpPeers(asyncio.DatagramProtocol):
     def __init__(self, host: PeerHost, opened: socket.socket) -> None:
         self._host = host
         self._socket = opened
+        self._dropped = 0
         self._transport: asyncio.DatagramTransport | None = None
         self._peers: OrderedDict[tuple[str, int], UdpPeer] = OrderedDict()
         self._unidentified: OrderedDict[tuple[str, int], UdpPeer] = OrderedDict()
@@ -462,7 +475,11 @@ class UdpPeers(asyncio.DatagramProtocol):
                 del table[peer.address]
 
     def sweep(self, now: float) -> None:
-        """Forgets agents that were silent for `UDP_IDLE_S`."""
+        """Forgets agents that were silent for `UDP_IDLE_S`, and reports datagrams that the kernel dropped."""
+        if (lost := dropped_datagrams(self._socket) - self._dropped) > 0:
+            self._dropped += lost
+            text = f"{lost} datagrams of agents were lost, because they came faster than they were read. Use TCP."
+            self._host.log_line("UDP", logging.WARNING, text)
         while self._peers:
             peer = next(iter(self._peers.values()))
             if now - peer.last_valid_at < UDP_IDLE_S:

@@ -10,14 +10,13 @@ from __future__ import annotations
 import asyncio
 import ipaddress
 import socket
-import struct
-import sys
 from collections import Counter
 from collections.abc import Sequence
 from typing import Protocol, cast
 
 from garrison.channel.listen_server import open_socket
 from garrison.channel.peer_log_limit import PeerLogLimit
+from garrison.channel.peer_server import dropped_datagrams
 from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.ground.clock import Clock
 from garrison.ground.log import ProgramAdapter
@@ -34,9 +33,6 @@ all."""
 MAX_DATAGRAMS = 128
 """Datagrams read in one turn of the event loop. Halving it reads slower in a peak; doubling it delays everything
 else."""
-
-SO_MEMINFO, MEMINFO_BYTES, MEMINFO_DROPS = 55, 36, 8
-"""A Linux socket option that Python does not name. It returns nine numbers; the last one counts lost datagrams."""
 
 CHECK_AT_END_S = 0.01
 MAX_CHECKS_AT_END = 100
@@ -195,11 +191,8 @@ class SyslogServer:
 
     def _count_losses(self) -> None:
         """Reads the kernel's count of lost datagrams."""
-        if self._datagrams is None or sys.platform != "linux" or self._datagrams.fileno() < 0:
-            return
-        numbers = self._datagrams.getsockopt(socket.SOL_SOCKET, SO_MEMINFO, MEMINFO_BYTES)
-        if len(numbers) == MEMINFO_BYTES:
-            self.lost_datagrams = struct.unpack("=9I", numbers)[MEMINFO_DROPS]
+        if self._datagrams is not None:
+            self.lost_datagrams = max(self.lost_datagrams, dropped_datagrams(self._datagrams))
 
     # -- TCP and UDP
 
