@@ -67,6 +67,7 @@ VALUES = {
     "rule:id": "100",
 }
 OTHERS = {
+    "output": "mail",
     "component": "com",
     "configuration": "cluster",
     "file_name": "agent.conf",
@@ -187,7 +188,8 @@ async def call(node: ApiNode, route: Route, token: str, *, is_general: bool = Fa
         if line_of(route) in CHANGES:
             body = json.dumps(CHANGES[line_of(route)]).encode()
     reply = await node.raw(route.method, path, query, headers=headers, body=body)
-    return reply.status, json.loads(reply.body) if "json" in reply.content_type else {"raw": reply.body}
+    is_object = re.search(r"[/+]json\b", reply.content_type)  # an export has one object in each line
+    return reply.status, json.loads(reply.body) if is_object else {"raw": reply.body}
 
 
 def is_denied(status: int, answer: Any) -> bool:
