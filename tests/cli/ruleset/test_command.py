@@ -70,6 +70,12 @@ def test_lines_with_a_decoder_get_only_a_rule(lines: list[str], condition: str) 
         (["red apple", "blue sky"], [], "share no word"),
         ([LOGINS[0], "25.11. gate shop: refused"], [], "No syslog header was found"),
         (LOGINS, ["--id", "200104"], "exists already"),
+        (LOGINS, ["--id", "0"], "--id must be"),
+        (LOGINS, ["--since", "soon"], "--since: 'soon'"),
+        (["a\0b\0"], [], "samples:1"),
+        (["order lost\rorder found"], [], "lone CR"),
+        (["ab", "ab cd " * 900], [], "sample 2 has more than 400"),
+        (["order " + "a" * 2_000], [], "nothing was written"),
         (LOGINS, ["--home", "nowhere"], "is not a home folder"),
     ],
 )
@@ -77,6 +83,11 @@ def test_wrong_input_writes_nothing(lines: list[str], more: list[str], error: st
     assert new(lines, *more) == 2
     assert error in capsys.readouterr().err
     assert not Path("shop").exists()
+
+
+def test_a_byte_order_mark_and_the_names_of_header_fields_are_accepted() -> None:
+    assert new(["\xef\xbb\xbf" + HEADER + "lost hostname=a", HEADER + "lost hostname=b"]) == 0
+    assert "<order>log_hostname</order>" in Path("shop/decoders/shop.xml").read_text()
 
 
 def test_a_name_is_never_a_path() -> None:

@@ -15,6 +15,7 @@ import msgspec
 from garrison.analysis.compile import compile_program
 from garrison.analysis.explain import header_lines
 from garrison.analysis.source import Source, SourceFile
+from garrison.cli.rehearsal.job_client import read_period
 from garrison.cli.rehearsal.rehearse import rehearse_files
 from garrison.cli.ruleset.cases import case_faults, judge_logs, read_case
 from garrison.cli.ruleset.check_rules import installed_source
@@ -24,10 +25,11 @@ from garrison.ground.errors import ConfigError, RuleError, StoreError
 from garrison.ground.log import printable
 
 FIRST_OWN_ID = 100_000
+LAST_ID = 999_999
 MAX_SAMPLES = 200
 """Sample lines. Halved: rare variants are missed; doubled: the comparison takes twice as long."""
 MAX_SAMPLE_BYTES = 8_192
-"""One sample line. Halved: cloud events are refused; doubled: the comparison takes four times as long."""
+"""One sample line. Halved: cloud events are refused; doubled: twice the memory."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -94,6 +96,12 @@ def _extended(source: Source, files: Mapping[str, bytes]) -> Source:
 def _new(options: argparse.Namespace) -> int:
     if not re.fullmatch(r"[a-z][a-z0-9_-]{0,63}", options.name):
         raise UnusableSamples("NAME must begin with a letter, and have only a-z, 0-9, - and _")
+    if options.id is not None and not 1 <= options.id <= LAST_ID:
+        raise UnusableSamples(f"--id must be from 1 to {LAST_ID}")
+    try:
+        read_period(options.since)
+    except ValueError as error:
+        raise UnusableSamples(f"--since: {error}") from error
     folder = options.out or Path(options.name)
     proposal = _tested_proposal(options, _source(options, folder))
     for name in proposal.files:
@@ -125,7 +133,12 @@ def _tested_proposal(options: argparse.Namespace, source: Source) -> RuleProposa
     print("\n".join(["First sample:", *header_lines(judge_logs(program, lines[:1])[0].event)]))
     rule_id = options.id or next(number for number in count(FIRST_OWN_ID) if number not in taken)
     proposal = propose(program, lines, name=options.name, rule_id=rule_id, level=options.level)
-    extended = compile_program(_extended(source, proposal.files))
+    try:
+        extended = compile_program(_extended(source, proposal.files))
+    except RuleError as error:
+        raise UnusableSamples(
+            f"the proposed rule does not load, and nothing was written: {error.faults[0]}"
+        ) from error
     for number, case in enumerate(proposal.cases, 1):
         if faults := case_faults(extended, case):
             raise UnusableSamples(f"sample {number} fails with the proposed rule: {'; '.join(faults)}")
@@ -141,9 +154,13 @@ def _read_samples(path: Path) -> list[str]:
                     f"{path}:{number}", f"give at most {MAX_SAMPLES} lines of {MAX_SAMPLE_BYTES} bytes"
                 )
             try:
-                lines.append(line.decode().rstrip())
+                lines.append(line.decode("utf-8-sig").rstrip())
             except UnicodeDecodeError as error:
                 raise StoreError(f"{path}:{number}", "is not UTF-8 text") from error
+            if "\0" in lines[-1] or "\r" in lines[-1]:
+                raise StoreError(
+                    f"{path}:{number}", "has a NUL or a lone CR; save the file as UTF-8 with LF or CRLF"
+                )
     if not any(lines):
         raise StoreError(str(path), "has no lines")
     return [line for line in lines if line]

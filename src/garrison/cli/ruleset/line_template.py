@@ -16,6 +16,9 @@ from itertools import count, pairwise
 
 from garrison.analysis.rules.conditions import is_address
 
+MAX_TOKENS = 400
+"""Words and signs of a line. Halved: firewall logs are refused; doubled: a comparison may take eight times as long."""
+
 _TOKEN = re.compile(
     r"\d{4}[-/]\d\d[-/]\d\d[T ][\d:.,]*\d(?:Z|[+-][\d:]{4,5})?"  # a timestamp
     r"|[0-9A-Fa-f]{0,4}:[0-9A-Fa-f]{0,4}:[0-9A-Fa-f:]*[0-9A-Fa-f]"  # an IPv6 address or a time
@@ -24,6 +27,7 @@ _TOKEN = re.compile(
 _LAST_WORD = re.compile(r"([A-Za-z_]+)[ =:'\"<\[(]*$")
 _USER_WORDS = ("user", "username", "account")
 _NAME_AFTER = {**dict.fromkeys((*_USER_WORDS, "for", "as"), "dstuser"), "by": "srcuser", "port": "srcport"}
+_HEADER_FIELDS = ("hostname", "location", "program_name")
 _DESTINATION_WORDS = ("to", "on", "dst", "dest", "dstip", "server")
 
 
@@ -43,8 +47,13 @@ def escaped(text: str) -> str:
 
 
 def find_template(lines: Sequence[str]) -> LineTemplate | None:
-    """Return the template that matches all lines; None if they share no word."""
+    """Return the template that matches all lines; None if they share no word. Raises `ValueError` for long lines."""
     rows = [["", *_TOKEN.findall(line.rstrip()), ""] for line in lines]
+    for number, row in enumerate(rows, 1):
+        if len(row) - 2 > MAX_TOKENS:
+            raise ValueError(
+                f"sample {number} has more than {MAX_TOKENS} words and signs; write its rule by hand"
+            )
     anchors = _anchors(rows)
     if not any(len(rows[0][places[0]]) > 1 for places in anchors):
         return None
@@ -99,6 +108,8 @@ def _field_name(before: str, values: list[str], taken: dict[str, list[str]]) -> 
         name = "value"
     else:
         name = _NAME_AFTER.get(word) or (word if word and before.rstrip("'\"").endswith("=") else "value")
+    if name in _HEADER_FIELDS:
+        name = f"log_{name}"
     return name if name not in taken else next(f"{name}{n}" for n in count(2) if f"{name}{n}" not in taken)
 
 

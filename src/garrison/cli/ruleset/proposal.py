@@ -85,7 +85,10 @@ def _check_one_kind(events: list[Event]) -> None:
 
 
 def _template(events: list[Event]) -> LineTemplate:
-    template = find_template([_text(event.log) for event in events])
+    try:
+        template = find_template([_text(event.log) for event in events])
+    except ValueError as error:
+        raise UnusableSamples(str(error)) from error
     if template is None:
         raise UnusableSamples("the lines share no word; give lines of one kind of message")
     return template
