@@ -64,6 +64,8 @@ def test_white_space_at_the_end_of_a_line_changes_nothing(end: bytes) -> None:
         b"2026-11-25T10:00:00+0000 gate %s[9]: %s",
         b"<38>1 2026-11-25T10:00:00Z gate.example.org %s 9 - -  %s",
         b"Nov 25 10:00:00 %s[9]: %s",
+        b"Nov 5 10:00:00 gate %s[9]: %s",
+        b"2026-11-25T10:00:00.123456+01:00 gate %s 9 - -  %s",
     ],
 )
 def test_the_form_of_the_syslog_header_changes_nothing(form: bytes) -> None:

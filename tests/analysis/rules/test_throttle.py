@@ -49,6 +49,12 @@ def test_events_without_a_usable_value_always_alert(address: str) -> None:
     assert alerts(Lab(RULES), *[log(address=address)] * 2) == [True, True]
 
 
+def test_an_optional_field_separates_series_and_may_be_absent() -> None:
+    lab = Lab(child(101, '<action>guess</action><throttle timeframe="60">srcip?</throttle>'))
+    logs = [log(address=address) for address in ("", "a", "a" * 2_000)]
+    assert alerts(lab, *logs, *logs) == [True, True, True, False, False, True]
+
+
 @pytest.mark.parametrize(("seconds", "is_alert"), [(59, False), (60, True), (-60, True)])
 def test_a_series_ends_with_its_time_or_a_clock_that_goes_back(seconds: int, is_alert: bool) -> None:
     lab = Lab(RULES)

@@ -6,6 +6,9 @@
     Dec 18 15:02:58 sshd[12]: text                                    no host: busybox, HAProxy over UDP, ESXi
     Dec 18 15:02:58 host auth.info sshd[12]: text                     facility and level: files of busybox
     Dec 18 15:02:58 relay 1 2026-12-18T15:02:53Z host su 9 - - text   a relay's header before the sender's own
+    Oct 3 17:34:08 host prog: text                                    a day without padding
+    2026-12-18T15:02:53Z host su 9 - - text                           RFC 5424 without its version: files of vCenter
+    2026-12-18T15:02:53Z info hostd[9] [Originator@6876] text         a level and no colon: files of vSphere
     Oct 03 2018 17:34:08 host prog: text                              a year after the day
     Oct 10 2026 12:34:56 host : %ASA-4-106023: text                   no program: Cisco ASA
     Dec 29 10:00:01 fe80::1 prog: text                                a host that is an IPv6 address
@@ -24,7 +27,7 @@ import re
 from garrison.analysis.decoders.predecode import Header
 
 _ZONED = rb"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:[.,]\d{1,9})?(?:Z|[+-]\d\d:?\d\d)?"
-_MONTHLY = rb"[A-Z][a-z]{2} [ \d]\d (?:\d{4} )?\d\d:\d\d:\d\d(?: \d{4})?"
+_MONTHLY = rb"[A-Z][a-z]{2} [ \d]?\d (?:\d{4} )?\d\d:\d\d:\d\d(?: \d{4})?"
 _NAME = rb"[A-Za-z0-9()\-./@_]++"
 _IPV6 = rb"(?=[0-9A-Fa-f]*:[0-9A-Fa-f]*:)[0-9A-Fa-f:.]++(?:%[A-Za-z0-9]++)?"
 _LEVEL_WORD = rb"(?:TRACE|DEBUG|INFO|NOTICE|WARN|WARNING|ERROR|CRITICAL|SEVERE|FATAL)\b"
@@ -70,7 +73,7 @@ _SYSLOG = re.compile(
 )
 _VERSION_1 = re.compile(
     _PRIORITY
-    + rb"1 (-|"
+    + rb"(?:1 |(?=\d\S++ \S++ [A-Za-z][\w./-]*+ (?:\d++|-) - - ))(-|"
     + _ZONED
     + rb") (-|[^ ]{1,255}) (-|[^ ]{1,48}) [^ ]{1,128} [^ ]{1,32} "
     + _STRUCTURED
@@ -85,8 +88,9 @@ _RELAYED = re.compile(
     + _MONTHLY
     + rb") "
     + _HOST
-    + rb" (?=<\d{1,3}>|1 \d{4}-|\d{4}-\d\d-\d\dT|[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d )"
+    + rb" (?=<\d{1,3}>|1 \d{4}-|\d{4}-\d\d-\d\dT|[A-Z][a-z]{2} [ \d]?\d \d\d:\d\d:\d\d )"
 )
+_VSPHERE = re.compile(rb"(" + _ZONED + rb") [a-z]++ (" + _NAME + rb")\[\w++\] (?=\[Originator@)")
 _PYTHON = re.compile(rb"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}) (" + _NAME + rb") {2,}\[\d++\]: ")
 _DEVICE = re.compile(
     _PRIORITY
@@ -100,8 +104,8 @@ _DEVICE = re.compile(
     + _HOST
     + rb"):? ++)?(?:: )?"
     # CEF, LEEF, Cisco, FortiGate, Check Point, PAN-OS, MikroTik
-    + rb"(?=CEF: ?\d\||LEEF: ?\d|%[A-Z]++-|date=\d|logver=\d"
-    + rb"|time=\d++\||\d*+,\d{4}/\d\d/|[a-z0-9]++,(?:info|warning|error)[, ])"
+    + rb"(?=CEF: ?\d\||LEEF: ?\d|%[A-Z]++-|(?:date|logver|timestamp|eventtime)=\d|devname="
+    + rb"|time=\d++[|:]|\d*+,\d{4}/\d\d/|[a-z0-9]++,(?:info|warning|error)[, ])"
 )
 
 _FIRST_BYTES = frozenset(b"<0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ")
@@ -145,7 +149,8 @@ def _own_header(message: bytes) -> Header | None:
         return Header(message[found.end() :], timestamp, host, program, True)
     found = _SYSLOG.match(message)
     if found is None:
-        return None
+        found = _VSPHERE.match(message)
+        return None if found is None else Header(message[found.end() :], found[1], None, found[2], True)
     end = found.end()
     follows_byte = end - found.end("program") != 1  # the same rule as in `predecode` for `prog:text`
     return Header(

@@ -295,10 +295,12 @@ def _throttle(child: RuleElementNode, draft: RuleDraft) -> None:
             child.spot, f'opens="{shown(opens)}" of <throttle>', "use yes, or no with a series"
         )
     else:
+        names = [name.strip() for name in child.text.split(b",") if name.strip()]
         draft.rule.throttle = ThrottleOption(
             series=series or b"%d" % draft.rule.id,
             timeframe_s=int(seconds),
-            values=_listed_fields(child),
+            values=tuple(conditions.named(name) for name in names if not name.endswith(b"?")),
+            optional_values=tuple(conditions.named(name[:-1]) for name in names if name.endswith(b"?")),
             opens=opens == b"yes",
         )
 

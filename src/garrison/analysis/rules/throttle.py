@@ -30,11 +30,15 @@ MAX_KEY_BYTES: Final = 1_024
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ThrottleOption:
-    """The `<throttle>` of one rule. Without `opens`, the rule only joins a series that another rule opened."""
+    """The `<throttle>` of one rule. Without `opens`, the rule only joins a series that another rule opened.
+
+    An event must have all `values` to be throttled. It may lack the `optional_values`, whose names end in `?`.
+    """
 
     series: bytes
     timeframe_s: int
     values: tuple[Callable[[Event], bytes | None], ...]
+    optional_values: tuple[Callable[[Event], bytes | None], ...] = ()
     opens: bool = True
 
 
@@ -95,4 +99,9 @@ def _series_key(option: ThrottleOption, event: Event) -> tuple[bytes, ...] | Non
             return None
         parts.append(value)
         size += len(value)
+    for place, value_of in enumerate(option.optional_values):
+        value = value_of(event)
+        if value:
+            parts.append(b"%d=%s" % (place, value))
+            size += len(value)
     return tuple(parts) if size <= MAX_KEY_BYTES else None

@@ -9,6 +9,11 @@
   <program_name type="pcre2">^kernel$</program_name>
 </decoder>
 
+<!-- AppArmor and SELinux in the output of dmesg. -->
+<decoder name="kernel">
+  <prematch type="pcre2">^\[ *\d+\.\d+\] audit: type=\d</prematch>
+</decoder>
+
 <!-- UniFi gateways and dmesg show packets without a program name. -->
 <decoder name="kernel">
   <prematch type="pcre2">^(?:[\w.-]+ )?(?:\[ *\d+\.\d+\] )?\[[\w -]{1,48}\] ?(?:DESCR="[^"]*" ?)?IN=\S* OUT=</prematch>

@@ -195,6 +195,11 @@
   <program_name type="pcre2">^haproxy$</program_name>
 </decoder>
 
+<!-- Connection errors in the format `raw`, as containers write them. -->
+<decoder name="haproxy">
+  <prematch type="pcre2">^[0-9a-fA-F.:]+ \[\d\d/\w+/[\d:.]+\] [^\s/]+/\S+: </prematch>
+</decoder>
+
 <decoder name="our-haproxy-fields">
   <parent>haproxy</parent>
   <regex type="pcre2">^(?:Connect from )?(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]):(\d+) </regex>

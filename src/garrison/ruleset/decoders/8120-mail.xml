@@ -48,9 +48,14 @@
   <prematch type="pcre2">^auth(?:-worker)?\([^)]*\)\S*: (?:Info|Error): </prematch>
 </decoder>
 
+<decoder name="dovecot">
+  <program_name type="pcre2">^auth(?:-worker)?(?:\(\w+\))?$</program_name>
+  <prematch type="pcre2">^(?:Info|Error): </prematch>
+</decoder>
+
 <decoder name="our-dovecot-auth">
   <parent>dovecot</parent>
-  <prematch type="pcre2">^auth(?:-worker)?[(:]</prematch>
+  <prematch type="pcre2">^auth(?:-worker)?[(:]|^(?:Info|Error): (?:conn unix:|[\w-]+\()</prematch>
   <regex type="pcre2">\(([^\s,()]{1,256}),([0-9a-fA-F.:]*[0-9a-fA-F])[,)]</regex>
   <order>dstuser, srcip</order>
 </decoder>
@@ -64,6 +69,6 @@
 
 <decoder name="our-dovecot-login">
   <parent>dovecot</parent>
-  <regex type="pcre2">^.*[,:] rip=([0-9a-fA-F.:]*[0-9a-fA-F]), lip=</regex>
+  <regex type="pcre2">^.*[,:] rip=([0-9a-fA-F.:]*[0-9a-fA-F])(?:,|\s*$)</regex>
   <order>srcip</order>
 </decoder>

@@ -14,6 +14,16 @@
   <prematch type="pcre2">^\d\d-[A-Z][a-z]{2}-\d{4} [\d:.]+ (?:[a-z-]+: ){0,2}(?:client|zone) </prematch>
 </decoder>
 
+<!-- The time is optional, and a category after a time looks like a program name. -->
+<decoder name="named">
+  <prematch type="pcre2">^(?:[a-z-]+: ){0,2}client @0x[0-9a-f]+ [0-9a-fA-F.:]+#\d</prematch>
+</decoder>
+
+<decoder name="named">
+  <program_name type="pcre2">^(?:(?:update-)?security|queries|query-errors|xfer-out|client)$</program_name>
+  <prematch type="pcre2">^(?:[a-z-]+: ){0,2}client @0x[0-9a-f]+ [0-9a-fA-F.:]+#\d</prematch>
+</decoder>
+
 <decoder name="our-named-client">
   <parent>named</parent>
   <prematch type="pcre2">^(?:\d\d-[A-Z][a-z]{2}-\d{4} [\d:.]+ )?(?:[a-z-]+: ){0,2}client (?:@0x[0-9a-f]+ )?[0-9a-fA-F.:]+#\d+</prematch>
@@ -59,7 +69,7 @@
 </decoder>
 
 <decoder name="vsftpd">
-  <prematch type="pcre2">^(?:\w{3} \w{3} [ \d]\d [\d:]{8} \d{4} )?\[pid \d+\] .{0,200}: Client "</prematch>
+  <prematch type="pcre2">^(?:\w{3} \w{3} [ \d]?\d [\d:]{8} \d{4} )?\[pid \d+\] .{0,200}: Client "</prematch>
 </decoder>
 
 <decoder name="our-vsftpd-failed">
@@ -71,7 +81,7 @@
 
 <decoder name="our-vsftpd-line">
   <parent>vsftpd</parent>
-  <regex type="pcre2">^(?:[^\[]*\[pid \d+\] )?(?:\[([^\]]*)\] )?(?:(OK|FAIL) )?([A-Z]+): Client "(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])"(?:, "([^"]*)")?</regex>
+  <regex type="pcre2">^(?:[^\[]*\[pid \d+\] )?(?:\[([^\]]*)\] )?(?:(OK|FAIL) )?([A-Z]+|FTP command|FTP response): Client "(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])"(?:, "([^"]*)")?</regex>
   <order>dstuser, status, action, srcip, file</order>
 </decoder>
 

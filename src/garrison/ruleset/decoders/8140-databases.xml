@@ -60,6 +60,11 @@
   <prematch type="pcre2">^\d{4}-\d\d-\d\d[T ][\d ]\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)? +\d+ \[(?:Note|Warning|ERROR|System)\] </prematch>
 </decoder>
 
+<!-- Old versions write the date in six digits. -->
+<decoder name="mysql">
+  <prematch type="pcre2">^\d{6} [\d ]\d:\d\d:\d\d \[(?:Note|Warning|ERROR)\] </prematch>
+</decoder>
+
 <!-- The header parser cuts up to five bytes too many after the timestamp of MySQL. -->
 <decoder name="mysql">
   <prematch type="pcre2">^\d* ?\[?(?:N?ote|W?arning|E?RROR|S?ystem)\] (?:\[MY-\d{6}\] |InnoDB: |Access denied for user '|Aborted connection |/\S*mysqld: )</prematch>

@@ -26,14 +26,21 @@
   <order>dstuser, srcip</order>
 </decoder>
 
+<!-- System events of PAN-OS do the same. The last address counts, because the client chooses the user name. -->
+<decoder name="our-cef-fields">
+  <parent>cef</parent>
+  <regex type="pcre2">^[^|]*\|Palo Alto Networks\|(?>.{0,400}?[|=]SYSTEM\|)(?>.*?msg=)"?(?:failed authentication|authenticated) for user '([^']*)'.*From: ([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
+  <order>dstuser, srcip</order>
+</decoder>
+
 <!-- FortiGate:  date=2026-11-25 time=10:00:00 devname="gate" logid="0100032002" type="event" ... -->
 <decoder name="fortigate">
-  <prematch type="pcre2">^(?:date|logver|devname|time|eventtime)=.{0,400}?\blogid="?\d</prematch>
+  <prematch type="pcre2">^(?:date|logver|devname|devid|i?time|timestamp|eventtime)=.{0,400}?\blogid="?\d</prematch>
 </decoder>
 
 <decoder name="fortigate">
   <program_name type="pcre2">^</program_name>
-  <prematch type="pcre2">^(?:date|logver|devname|time|eventtime)=.{0,400}?\blogid="?\d</prematch>
+  <prematch type="pcre2">^(?:date|logver|devname|devid|i?time|timestamp|eventtime)=.{0,400}?\blogid="?\d</prematch>
 </decoder>
 
 <!-- Changes of the configuration name the address only in `ui`. The pattern skips quoted values. -->
@@ -60,7 +67,7 @@
 
 <decoder name="our-panos-session">
   <parent>panos</parent>
-  <prematch type="pcre2">^(?:[^,]*,){3}(?:TRAFFIC|THREAT),</prematch>
+  <prematch type="pcre2">^(?:[^,]*,){3}(?:TRAFFIC|THREAT|DECRYPTION),</prematch>
   <regex type="pcre2">^(?:[^,]*,){3}([^,]*),([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){2}([^,]*),([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){2}([^,]*),([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){11}([^,]*),([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){3}([^,]*),([^,]*)</regex>
   <order>type, subtype, srcip, dstip, rule, srcuser, srcport, dstport, protocol, action</order>
 </decoder>
@@ -80,7 +87,7 @@
 
 <decoder name="our-panos-system">
   <parent>panos</parent>
-  <regex type="pcre2">(?:for user '|[,\"]User )([^' ]+)</regex>
+  <regex type="pcre2">^.{0,400}?(?|for user '([^']+)|(?:for user|[,\"]User) ([^' ]*[^' .]))</regex>
   <order>dstuser</order>
 </decoder>
 
@@ -97,6 +104,13 @@
   <order>type, srcip, action, srcuser, status, path</order>
 </decoder>
 
+<decoder name="our-panos-user">
+  <parent>panos</parent>
+  <prematch type="pcre2">^(?:[^,]*,){3}(?:USERID|AUTH|AUTHENTICATION),</prematch>
+  <regex type="pcre2">^(?:[^,]*,){3}([^,]*),(?:[^,]*,){4}([0-9a-fA-F.:]*[0-9a-fA-F]),([^,]*)</regex>
+  <order>type, srcip, dstuser</order>
+</decoder>
+
 <decoder name="our-panos-vpn">
   <parent>panos</parent>
   <prematch type="pcre2">^(?:[^,]*,){3}GLOBALPROTECT,</prematch>
@@ -109,6 +123,12 @@
 -->
 <decoder name="checkpoint">
   <prematch type="pcre2">^(?:\x3c\d+>)?(?:1 )?(?:\S+ ){0,2}CheckPoint \d+ - \[|^time=\d+\|hostname=</prematch>
+  <plugin_decoder>KeyValue_Decoder</plugin_decoder>
+</decoder>
+
+<!-- Relays rewrite the header in many ways, so the first fields identify the product too. -->
+<decoder name="checkpoint">
+  <prematch type="pcre2">^[^\["]{0,128}\[(?:\w+@2620 )?(?:\w+[:=]"[^"]*";? ){0,16}?loguid[:=]"\{0x</prematch>
   <plugin_decoder>KeyValue_Decoder</plugin_decoder>
 </decoder>
 
@@ -160,7 +180,7 @@
 
 <decoder name="our-cisco-firewall-line">
   <parent>cisco-firewall</parent>
-  <regex type="pcre2">(?:\b(?:src|from|for|IP|laddr|address:|packet:)|denied \w+|permitted \w+) (?:= |\x3c)?(?:[\w-]+[:/])??(\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}:[0-9a-f]{0,4}:[0-9a-f:]+)(?:[/(](\d+))?</regex>
+  <regex type="pcre2">(?:\b(?:src|from|for|client|IP|faddr|address:|packet:)|denied \w+|permitted \w+) (?:= |\x3c)?(?:[\w-]+[:/])??(\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}:[0-9a-f]{0,4}:[0-9a-f:]+)(?:[/(](\d+))?</regex>
   <order>srcip, srcport</order>
 </decoder>
 
@@ -271,12 +291,12 @@
 
 <!-- ESXi and vCenter. -->
 <decoder name="vsphere">
-  <program_name type="pcre2">(?i)^(?:hostd|vpxd(?:-main)?|vpxa|vobd|shell|esxshell|dcui)$</program_name>
+  <program_name type="pcre2">(?i)^(?:hostd|vpxd(?:-main)?|vpxa|vobd|shell|esxshell|dcui|websso|(?-i:SSH))$</program_name>
 </decoder>
 
 <decoder name="our-vsphere-fields">
   <parent>vsphere</parent>
-  <regex type="pcre2">^.{0,600}?(?|password for user (.{1,256}) from ([0-9a-fA-F.:]*[0-9a-fA-F])|(?:Cannot login(?: user)?|[ \[]User) (\S{1,256})@([0-9a-fA-F.:]*[0-9a-fA-F])(?:[\]:\s]|$)|(?:Failed|Successful) login (\S+) from ([0-9a-fA-F.:]*[0-9a-fA-F])|SSH (?:login has failed|session was opened) for .(\S+)@([0-9a-fA-F.:]*[0-9a-fA-F])|user account .([^\s\x27]+). has been locked)</regex>
+  <regex type="pcre2">^.{0,600}?(?|password for user (.{1,256}) from ([0-9a-fA-F.:]*[0-9a-fA-F])|(?:Cannot login(?: user)?|[ \["]User) (\S{1,256})@([0-9a-fA-F.:]*[0-9a-fA-F])(?:[\]:\s]|$)|(?:Failed|Successful) login (\S+) from ([0-9a-fA-F.:]*[0-9a-fA-F])|SSH (?:login has failed|session was opened) for .(\S+)@([0-9a-fA-F.:]*[0-9a-fA-F])|user account .([^\s\x27]+). has been locked)</regex>
   <order>dstuser, srcip</order>
 </decoder>
 
@@ -290,6 +310,13 @@
   <parent>vsphere</parent>
   <regex type="pcre2">^\[([\w.@\\-]+)\]: (.*\S)</regex>
   <order>srcuser, command</order>
+</decoder>
+
+<!-- Zeek's notice.log in its default format, with tabs. Its other logs must be JSON. -->
+<decoder name="zeek-notice">
+  <prematch type="pcre2">^\d{10}\.\d{6}\t(?:[^\t]*\t){9}\w+::\w+\t</prematch>
+  <regex type="pcre2">^(?:[^\t]*\t){10}([^\t]*)\t([^\t]*)\t[^\t]*\t([^\t]*)\t([^\t]*)</regex>
+  <order>note, msg, src, dst</order>
 </decoder>
 
 <!-- The one-line alerts of Suricata and Snort. -->

@@ -164,4 +164,13 @@
     <mitre><id>T1110</id></mitre>
     <group>account_locked,pci_dss_10.2.4,nist_800_53_AC.7,</group>
   </rule>
+
+  <rule id="202118" level="5">
+    <if_sid>202100</if_sid>
+    <field name="audit.type" type="osmatch">^SECCOMP$</field>
+    <match> sig=31 </match>
+    <throttle timeframe="3600">audit.exe</throttle>
+    <description>auditd: seccomp killed $(audit.exe) for a forbidden system call.</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
 </group>

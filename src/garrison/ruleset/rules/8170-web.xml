@@ -132,6 +132,16 @@
     <group>web_attacks,attack,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
+  <rule id="201013" level="10">
+    <if_sid>201010</if_sid>
+    <id>^2</id>
+    <url type="pcre2" negate="yes">(?i)^(?:/|[^?]*\.(?:html?|css|js|txt|png|jpe?g|gif|svg|ico))\?</url>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>Web attack: the server answered one of many attacks of $(srcip) with status $(id). Check whether it worked.</description>
+    <mitre><id>T1190</id></mitre>
+    <group>web_attack_success,attack,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
   <rule id="201020" level="5">
     <if_sid>201000</if_sid>
     <id>^4</id>
@@ -383,7 +393,7 @@
   <rule id="201124" level="5">
     <if_sid>201121</if_sid>
     <match>: password mismatch, | was not found in </match>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="nginx-login">srcip</throttle>
     <description>nginx: a login failed from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
@@ -394,7 +404,7 @@
   <rule id="201125" level="10" frequency="8" timeframe="120">
     <if_matched_sid>201124</if_matched_sid>
     <same_srcip />
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="nginx-login">srcip</throttle>
     <description>nginx: brute force: many failed logins from $(srcip).</description>
     <mitre>
       <id>T1110</id>

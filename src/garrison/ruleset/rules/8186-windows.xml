@@ -10,8 +10,8 @@
   <rule id="203100" level="0" noalert="1">
     <if_sid>203099</if_sid>
     <field name="win.system.channel" type="osmatch">^Security$</field>
-    <alias name="srcip">win.eventdata.ipAddress, win.eventdata.sourceAddress</alias>
-    <alias name="dstuser">win.eventdata.targetUserName</alias>
+    <alias name="srcip">win.eventdata.ipAddress, win.eventdata.sourceAddress, win.eventdata.clientAddress</alias>
+    <alias name="dstuser">win.eventdata.targetUserName, win.eventdata.accountName</alias>
     <alias name="srcuser">win.eventdata.subjectUserName, win.logFileCleared.subjectUserName</alias>
     <description>Windows: all events of the security log.</description>
   </rule>
@@ -55,7 +55,7 @@
     <if_sid>203100</if_sid>
     <field name="win.system.eventID" type="osmatch">^4624$</field>
     <options>no_full_log</options>
-    <throttle timeframe="3600">dstuser, srcip</throttle>
+    <throttle timeframe="3600">dstuser, srcip, win.eventdata.logonType?, win.system.computer?</throttle>
     <description>Windows: $(win.eventdata.targetUserName) logged in on $(win.system.computer).</description>
     <mitre>
       <id>T1078</id>
@@ -259,7 +259,7 @@
   <rule id="203123" level="8">
     <if_sid>203100</if_sid>
     <field name="win.system.eventID" type="osmatch">^1104$</field>
-    <throttle timeframe="3600" />
+    <throttle timeframe="3600">win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: the security log is full.</description>
     <group>service_availability,</group>
@@ -287,7 +287,7 @@
   <rule id="203126" level="4">
     <if_sid>203100</if_sid>
     <field name="win.system.eventID" type="osmatch">^4699$|^4701$</field>
-    <throttle timeframe="3600">win.eventdata.taskName</throttle>
+    <throttle timeframe="3600">win.eventdata.taskName, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: the scheduled task $(win.eventdata.taskName) was deleted or disabled.</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
@@ -316,7 +316,7 @@
     <field name="win.system.eventID" type="osmatch">^4662$</field>
     <field name="win.eventdata.properties" type="pcre2">(?i)1131f6ad-9c07-11d1-f79f-00c04fc2dcd2</field>
     <field name="win.eventdata.subjectUserName" type="pcre2" negate="yes">\$$|^MSOL_</field>
-    <throttle timeframe="3600">srcuser</throttle>
+    <throttle timeframe="3600">srcuser, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: the user $(srcuser) replicated the passwords of the domain.</description>
     <mitre><id>T1003.006</id></mitre>
@@ -333,6 +333,15 @@
     <description>Windows: $(dstuser) got a service ticket with weak encryption for $(win.eventdata.serviceName).</description>
     <mitre><id>T1558.003</id></mitre>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="203131" level="5">
+    <if_sid>203100</if_sid>
+    <field name="win.system.eventID" type="osmatch">^4825$|^6273$|^1203$</field>
+    <throttle timeframe="3600">win.system.eventID, srcip?, srcuser?, dstuser?</throttle>
+    <options>no_full_log</options>
+    <description>Windows: Remote Desktop, the Network Policy Server or AD FS refused a user on $(win.system.computer).</description>
+    <group>authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
   </rule>
 </group>
 
@@ -418,7 +427,7 @@
   <rule id="203158" level="5">
     <if_sid>203150</if_sid>
     <field name="win.system.eventID" type="osmatch">^7031$|^7034$</field>
-    <throttle timeframe="3600">win.eventdata.param1</throttle>
+    <throttle timeframe="3600">win.eventdata.param1, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: the service $(win.eventdata.param1) crashed.</description>
     <group>service_availability,</group>
@@ -470,7 +479,7 @@
     <if_sid>203099</if_sid>
     <field name="win.system.channel" type="osmatch">^Microsoft-Windows-TaskScheduler/Operational$</field>
     <field name="win.system.eventID" type="osmatch">^106$</field>
-    <throttle timeframe="3600">win.eventdata.taskName</throttle>
+    <throttle timeframe="3600">win.eventdata.taskName, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: the scheduled task $(win.eventdata.taskName) was registered.</description>
     <mitre><id>T1053.005</id></mitre>
@@ -496,7 +505,7 @@
     <field name="win.eventdata.targetImage" type="pcre2">(?i)\\lsass\.exe$</field>
     <field name="win.eventdata.grantedAccess" type="pcre2">(?i)[13579bdf][0-9a-f]$</field>
     <field name="win.eventdata.sourceImage" type="pcre2" negate="yes">(?i)^C:\\+(?:Windows\\+(?:Sysmon(?:64)?|system32\\+(?:csrss|wininit|services|svchost|lsass|lsm|mrt|msiexec|wbem\\+wmiprvse))\.exe$|Program Files(?: \(x86\))?\\|ProgramData\\+Microsoft\\+Windows Defender\\+Platform\b)</field>
-    <throttle timeframe="3600">win.eventdata.sourceImage</throttle>
+    <throttle timeframe="3600">win.eventdata.sourceImage, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Sysmon: $(win.eventdata.sourceImage) opened the memory of LSASS, which holds passwords.</description>
     <mitre><id>T1003.001</id></mitre>
@@ -506,8 +515,8 @@
   <rule id="203202" level="8">
     <if_sid>203200</if_sid>
     <field name="win.system.eventID" type="osmatch">^8$</field>
-    <field name="win.eventdata.sourceImage" type="pcre2" negate="yes">(?i)^C:\\+(?:Windows\\+system32\\+(?:csrss|wininit|winlogon|services|svchost|dwm)\.exe$|Program Files|ProgramData\\+Microsoft\\+Windows Defender)</field>
-    <throttle timeframe="3600">win.eventdata.sourceImage</throttle>
+    <field name="win.eventdata.sourceImage" type="pcre2" negate="yes">(?i)^C:\\+(?:Windows\\+system32\\+(?:csrss|wininit|winlogon|services|svchost|dwm|VBoxTray)\.exe$|Program Files|ProgramData\\+Microsoft\\+Windows Defender)</field>
+    <throttle timeframe="3600">win.eventdata.sourceImage, win.eventdata.targetImage?, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Sysmon: $(win.eventdata.sourceImage) started a thread in $(win.eventdata.targetImage).</description>
     <mitre><id>T1055</id></mitre>
@@ -518,7 +527,7 @@
     <if_sid>203200</if_sid>
     <field name="win.system.eventID" type="osmatch">^13$</field>
     <field name="win.eventdata.targetObject" type="pcre2">(?i)\\CurrentVersion\\+(?:Run(?:Once)?\\|Winlogon\\+(?:Shell|Userinit)$|Image File Execution Options\\.{1,80}\\Debugger$)</field>
-    <throttle timeframe="3600">win.eventdata.targetObject, win.eventdata.details</throttle>
+    <throttle timeframe="3600">win.eventdata.targetObject, win.eventdata.details, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Sysmon: $(win.eventdata.image) set an autostart entry: $(win.eventdata.targetObject).</description>
     <mitre><id>T1547.001</id></mitre>
@@ -547,7 +556,7 @@
   <rule id="203206" level="8">
     <if_sid>203200</if_sid>
     <field name="win.system.eventID" type="osmatch">^25$</field>
-    <throttle timeframe="3600">win.eventdata.image</throttle>
+    <throttle timeframe="3600">win.eventdata.image, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Sysmon: the image of the process $(win.eventdata.image) was altered.</description>
     <mitre><id>T1055.012</id></mitre>
@@ -578,7 +587,7 @@
     <if_sid>203200</if_sid>
     <field name="win.system.eventID" type="osmatch">^3$</field>
     <field name="win.eventdata.image" type="pcre2">(?i)\\(?:mshta|regsvr32|certutil|[wc]script|notepad)\.exe$|\\Users\\+Public\b</field>
-    <throttle timeframe="3600">win.eventdata.image, dstip</throttle>
+    <throttle timeframe="3600">win.eventdata.image, dstip, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Sysmon: $(win.eventdata.image) connected to $(dstip), which is unusual for this program.</description>
     <mitre><id>T1218</id></mitre>
@@ -600,7 +609,7 @@
   <rule id="203221" level="10">
     <if_sid>203220</if_sid>
     <field name="command" type="pcre2">(?i)(?:powershell|pwsh).{0,200} [-/]e(?:c|n[a-z]*)? +"?[a-z0-9+/]{4}</field>
-    <throttle timeframe="3600">command</throttle>
+    <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) runs encoded PowerShell code.</description>
     <mitre><id>T1059.001</id><id>T1027</id></mitre>
@@ -610,7 +619,7 @@
   <rule id="203222" level="10">
     <if_sid>203220</if_sid>
     <field name="command" type="pcre2">(?i)certutil.{0,100}[-/](?:urlcache|decode)|bitsadmin.{0,100}/transfer|(?:mshta|regsvr32|msiexec|rundll32)(?:\.exe)?"? .{0,60}(?:https?|javascript|vbscript):|\.Download(?:String|File|Data)\(|\b(?:iwr|irm|Invoke-WebRequest|Invoke-RestMethod) .{0,200}\| *(?:iex|Invoke-Expression)|\biex ?\((?:iwr|irm|Invoke-Web)</field>
-    <throttle timeframe="3600">command</throttle>
+    <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) downloads a file or code with a tool of Windows.</description>
     <mitre><id>T1105</id></mitre>
@@ -620,7 +629,7 @@
   <rule id="203223" level="12">
     <if_sid>203220</if_sid>
     <field name="command" type="pcre2">(?i)vssadmin.{0,20}(?:delete +shadows|resize +shadowstorage)|shadowcopy.{0,40}delete|wbadmin.{0,20}delete|bcdedit.{0,60}(?:recoveryenabled +no|ignoreallfailures)</field>
-    <throttle timeframe="3600">command</throttle>
+    <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) deletes backups or disables recovery.</description>
     <mitre><id>T1490</id></mitre>
@@ -630,7 +639,7 @@
   <rule id="203224" level="12">
     <if_sid>203220</if_sid>
     <field name="command" type="pcre2">(?i)sekurlsa::|lsadump::|mimikatz|comsvcs.{0,20}(?:minidump|#24)|procdump.{0,60}lsass|\breg(?:\.exe)?"? +save +"?(?:hklm|hkey_local_machine)\\+(?:sam|security|system)\b|ntdsutil.{0,80}ifm|\\ntds\.dit</field>
-    <throttle timeframe="3600">command</throttle>
+    <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) reads stored passwords.</description>
     <mitre><id>T1003</id></mitre>
@@ -640,7 +649,7 @@
   <rule id="203225" level="10">
     <if_sid>203220</if_sid>
     <field name="command" type="pcre2">(?i)wevtutil(?:\.exe)?"? +(?:cl|clear-log) |Clear-EventLog +[-\w]|auditpol.{0,80}(?:/clear|:disable)|-MpPreference .{0,80}-(?:Disable|Exclusion)|advfirewall +set .{0,30}state +off|fsutil.{0,20}deletejournal</field>
-    <throttle timeframe="3600">command</throttle>
+    <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) clears logs or disables a protection.</description>
     <mitre><id>T1562.001</id></mitre>
@@ -650,7 +659,7 @@
   <rule id="203226" level="7">
     <if_sid>203220</if_sid>
     <field name="command" type="pcre2">(?i)\bnet1?(?:\.exe)?"? +(?:user|localgroup|group) .{0,120}/add|schtasks.{0,20}/create|\bsc(?:\.exe)?"? +create |\breg(?:\.exe)?"? +add .{0,80}\\Run</field>
-    <throttle timeframe="3600">command</throttle>
+    <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) adds a user, a service, a task or an autostart entry.</description>
     <mitre><id>T1136</id><id>T1053.005</id></mitre>
@@ -660,7 +669,7 @@
   <rule id="203227" level="5">
     <if_sid>203220</if_sid>
     <field name="command" type="pcre2">(?i)whoami(?:\.exe)?"? +/(?:all|priv|groups)|nltest.{0,20}/(?:domain_trusts|dclist)|\bgroup +"?(?:domain|enterprise) admins</field>
-    <throttle timeframe="3600">command</throttle>
+    <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) lists rights, administrators or trusts.</description>
     <mitre><id>T1087</id></mitre>

@@ -137,7 +137,7 @@
 <group name="kubernetes,audit,">
   <rule id="202050" level="1" accuracy="0" noalert="1">
     <decoded_as>json</decoded_as>
-    <field name="apiVersion" type="pcre2">^audit\.k8s\.io/</field>
+    <match>"audit.k8s.io/|"auditID"</match>
     <field name="stage" type="pcre2">^Response(?:Complete|Started)$</field>
     <alias name="srcip">sourceIPs</alias>
     <alias name="srcuser">user.username</alias>
@@ -150,7 +150,7 @@
     <field name="objectRef.resource" type="pcre2">^pods$</field>
     <field name="objectRef.subresource" type="pcre2">^(?:exec|attach|portforward)$</field>
     <field name="responseStatus.code" type="pcre2">^(?:101|2\d\d)$</field>
-    <throttle timeframe="3600">auditID</throttle>
+    <throttle timeframe="3600">auditID, srcuser?, requestURI?</throttle>
     <description>Kubernetes: $(user.username) opened a shell or a connection into the pod $(objectRef.name).</description>
     <mitre>
       <id>T1609</id>

@@ -71,7 +71,7 @@
 
   <rule id="202307" level="4">
     <if_sid>202300</if_sid>
-    <regex type="pcre2">^(?:\w+: )?(?:too many errors after|improper command pipelining after|non-SMTP command from|bare .LF. received|PREGREET \d+ after|Connection (?:rate|concurrency) limit exceeded)</regex>
+    <regex type="pcre2">^(?:\w+: )?(?:too many errors after|improper command pipelining after|non-SMTP command from|bare .LF. received|PREGREET \d+ after|(?:Connection|Message delivery request|Recipient address|New TLS session|AUTH command) (?:rate|concurrency) limit exceeded)</regex>
     <throttle timeframe="3600" series="smtp">srcip</throttle>
     <description>Postfix: $(srcip) broke the protocol or a limit.</description>
     <group>recon,</group>
@@ -128,7 +128,7 @@
 
   <rule id="202342" level="5">
     <if_sid>202340</if_sid>
-    <regex type="pcre2">^(?:\w+-login: )?(?:Info: )?(?:Disconnected|Aborted login|Login aborted)[^\x3c]{0,300}\((?:auth failed|tried to use disallowed|cleartext authentication not allowed)</regex>
+    <regex type="pcre2">^(?:\w+-login: )?(?:Info: )?(?:Disconnected|Aborted login|Login aborted|Client has quit|Remote closed)[^\x3c]{0,300}\((?:(?:proxy dest )?auth failed|tried to use (?:disallowed|disabled)|cleartext authentication not allowed)</regex>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Dovecot: a login of $(dstuser) failed from $(srcip).</description>
     <mitre>
@@ -181,7 +181,7 @@
 
   <rule id="202347" level="5">
     <if_sid>202340</if_sid>
-    <regex type="pcre2">^auth.*(?i:password mismatch|unknown user|pam_authenticate\(\) failed|invalid credentials)</regex>
+    <regex type="pcre2">^(?:auth|(?:Info|Error): (?:conn unix:|[\w-]+\()).*(?i:password mismatch|unknown user|pam_authenticate\(\) failed|invalid credentials)</regex>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Dovecot: the password database refused $(dstuser) from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>

@@ -31,7 +31,7 @@
   <rule id="202402" level="5">
     <if_sid>202399, 202400</if_sid>
     <field name="message" type="pcre2">^(?:no pg_hba\.conf entry|pg_hba\.conf rejects connection) </field>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="postgresql-login">srcip</throttle>
     <description>PostgreSQL: $(srcip) may not log in as $(dstuser).</description>
     <mitre>
       <id>T1078</id>
@@ -85,7 +85,7 @@
   <rule id="202412" level="10" frequency="8" timeframe="120">
     <if_matched_sid>202402</if_matched_sid>
     <same_srcip />
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="postgresql-login">srcip</throttle>
     <description>PostgreSQL: brute force: 8 refused logins from $(srcip) within two minutes.</description>
     <mitre><id>T1110</id></mitre>
     <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,</group>
@@ -134,7 +134,7 @@
   <rule id="202431" level="5">
     <if_sid>202430</if_sid>
     <regex type="pcre2">Access denied for user '|,FAILED_CONNECT,[^,]*,[^,]*,(?:1045|1698)</regex>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="mysql-login">srcip</throttle>
     <description>MySQL: a login of $(dstuser) failed from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
@@ -145,7 +145,7 @@
   <rule id="202432" level="10" frequency="8" timeframe="120">
     <if_matched_sid>202431</if_matched_sid>
     <same_srcip />
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="mysql-login">srcip</throttle>
     <description>MySQL: brute force: 8 failed logins from $(srcip) within two minutes.</description>
     <mitre>
       <id>T1110.001</id>

@@ -19,7 +19,7 @@
   <rule id="202502" level="5">
     <if_sid>202500</if_sid>
     <match>TLS Auth Error: Auth Username/Password verification failed for peer|VERIFY ERROR: |AUTH_FAILED</match>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="openvpn-login">srcip</throttle>
     <description>OpenVPN: a login failed from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
@@ -31,7 +31,7 @@
   <rule id="202503" level="10" frequency="8" timeframe="300">
     <if_matched_sid>202502</if_matched_sid>
     <same_srcip />
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="openvpn-login">srcip</throttle>
     <description>OpenVPN: brute force: many failed logins from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>

@@ -7,7 +7,7 @@
 <group name="device,fortigate,">
   <rule id="204000" level="1" accuracy="0" noalert="1">
     <decoded_as>fortigate</decoded_as>
-    <alias name="srcip">remip, ui_address</alias>
+    <alias name="srcip">remip, userip, ui_address</alias>
     <alias name="protocol">proto</alias>
     <alias name="signature">attack, virus</alias>
     <description>FortiGate: all events.</description>
@@ -65,7 +65,7 @@
   <rule id="204007" level="6">
     <if_sid>204000</if_sid>
     <field name="signature" type="pcre2">.</field>
-    <throttle timeframe="3600">srcip, signature</throttle>
+    <throttle timeframe="3600">srcip, signature, action?</throttle>
     <description>FortiGate: threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -73,7 +73,7 @@
   <rule id="204008" level="10">
     <if_sid>204007</if_sid>
     <field name="severity" type="osmatch">^high$|^critical$</field>
-    <throttle timeframe="3600">srcip, signature</throttle>
+    <throttle timeframe="3600">srcip, signature, dstip?, action?</throttle>
     <description>FortiGate: severe threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -91,7 +91,7 @@
     <if_sid>204000</if_sid>
     <field name="type" type="osmatch">^event$</field>
     <field name="level" type="osmatch">^emergency$|^alert$|^critical$|^error$</field>
-    <throttle timeframe="3600">logid</throttle>
+    <throttle timeframe="3600">logid, devname?</throttle>
     <description>FortiGate: $(logdesc).</description>
     <group>service_availability,</group>
   </rule>
@@ -124,7 +124,7 @@
     <if_sid>204020</if_sid>
     <field name="type" type="osmatch">^THREAT$</field>
     <field name="subtype" type="osmatch" negate="yes">^url$|^file$</field>
-    <throttle timeframe="3600">srcip, signature</throttle>
+    <throttle timeframe="3600">srcip, signature, action?</throttle>
     <description>PAN-OS: threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -132,7 +132,7 @@
   <rule id="204023" level="10">
     <if_sid>204022</if_sid>
     <field name="severity" type="osmatch">^high$|^critical$</field>
-    <throttle timeframe="3600">srcip, signature</throttle>
+    <throttle timeframe="3600">srcip, signature, dstip?, action?</throttle>
     <description>PAN-OS: severe threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -159,7 +159,7 @@
   <rule id="204026" level="3">
     <if_sid>204020</if_sid>
     <field name="type" type="osmatch">^SYSTEM$</field>
-    <field name="message" type="pcre2">^(?:authenticated for user |User \S+ logged in )</field>
+    <field name="message" type="pcre2">^(?:(?:\w+ SSO )?authenticated for user |User \S+ logged in )</field>
     <description>PAN-OS: $(dstuser) logged in from $(srcip).</description>
     <mitre><id>T1078</id></mitre>
     <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
@@ -226,7 +226,7 @@
   <rule id="204042" level="6">
     <if_sid>204040</if_sid>
     <field name="signature" type="pcre2">.</field>
-    <throttle timeframe="3600">srcip, signature</throttle>
+    <throttle timeframe="3600">srcip, signature, action?</throttle>
     <description>Check Point: threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -234,7 +234,7 @@
   <rule id="204043" level="10">
     <if_sid>204042</if_sid>
     <field name="severity" type="osmatch">^3$|^4$|^High$|^Critical$</field>
-    <throttle timeframe="3600">srcip, signature</throttle>
+    <throttle timeframe="3600">srcip, signature, dstip?, action?</throttle>
     <description>Check Point: severe threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -258,7 +258,7 @@
 
   <rule id="204046" level="5">
     <if_sid>204040</if_sid>
-    <field name="operation" type="pcre2">^(?:Create|Modify|Delete|Install|Publish)</field>
+    <field name="operation" type="pcre2">^(?:Create|Set|Modify|Delete|Install|Publish)</field>
     <description>Check Point: $(dstuser) changed the configuration: $(operation).</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
@@ -272,7 +272,7 @@
 
   <rule id="204061" level="4">
     <if_sid>204060</if_sid>
-    <id type="pcre2">^(?:1060(?:0[1267]|1[0468]|2[13])|10610[023]|31300[1489]|401004|710003)$</id>
+    <id type="pcre2">^(?:1060(?:0[1267]|1[024678]|2[13])|10610[023]|31300[1489]|401004|710003)$</id>
     <field name="message" type="pcre2" negate="yes">^access-list \S+ (?:permitted|est-allowed) </field>
     <throttle timeframe="3600" series="scan">srcip</throttle>
     <description>Cisco firewall: a connection from $(srcip) to $(dstip) was denied.</description>
@@ -299,6 +299,7 @@
   <rule id="204064" level="5">
     <if_sid>204060</if_sid>
     <id>^111008$|^111010$|^111003$</id>
+    <field name="message" type="pcre2" negate="yes">^User '[^']*'(?:, running '[^']*' from IP \S+)? executed (?:the )?'(?:login|exit|ping|traceroute|terminal pager|dir)\b</field>
     <description>Cisco firewall: $(message)</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
@@ -315,7 +316,7 @@
     <if_sid>204060</if_sid>
     <id type="pcre2">^(?:43000[15]|4000\d\d|73310[12])$</id>
     <alias name="signature">message</alias>
-    <throttle timeframe="3600">srcip, signature</throttle>
+    <throttle timeframe="3600">srcip, signature, action?</throttle>
     <description>Cisco firewall: threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -323,7 +324,7 @@
   <rule id="204067" level="10">
     <if_sid>204066</if_sid>
     <match>, Priority: 1,|SHA_Disposition: Malware</match>
-    <throttle timeframe="3600">srcip, signature</throttle>
+    <throttle timeframe="3600">srcip, signature, dstip?, action?</throttle>
     <description>Cisco firewall: severe threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -343,6 +344,14 @@
     <throttle timeframe="3600">id</throttle>
     <description>Cisco firewall: $(message)</description>
     <group>service_availability,</group>
+  </rule>
+
+  <rule id="204070" level="4">
+    <if_sid>204060</if_sid>
+    <id>^733100$|^733104$|^733105$</id>
+    <throttle timeframe="3600">id</throttle>
+    <description>Cisco firewall: the rate of dropped packets suggests a scan or a flood.</description>
+    <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 </group>
 
@@ -469,7 +478,7 @@
 
   <rule id="204121" level="5">
     <if_sid>204120</if_sid>
-    <match>Rejected password for user |Cannot login |Failed login |SSH login has failed</match>
+    <match>Rejected password for user |Cannot login |Failed login |SSH login has failed|com.vmware.sso.LoginFailure</match>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>vSphere: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
@@ -497,7 +506,7 @@
 
   <rule id="204124" level="8">
     <if_sid>204120</if_sid>
-    <regex type="pcre2">(?:SSH (?:access|for the host \S+)|[Ss]hell(?: for the host \S+)?|Administrator access to the host(?: \S+)?) has been (?:enabled|restored)|Firewall has been disabled|esx\.audit\.(?:ssh\.enabled|shell\.enabled|lockdownmode\.disabled)</regex>
+    <regex type="pcre2">(?:SSH (?:access|for the host \S+)|[Ss]hell(?: for the host \S+)?|Administrator access to the host(?: \S+)?) has been (?:enabled|restored)|^(?:SSH|ESXi [Ss]hell) login enabled|Firewall has been disabled|esx\.audit\.(?:ssh\.enabled|shell\.enabled|lockdownmode\.disabled)</regex>
     <description>vSphere: SSH or the shell was enabled, or a protection was disabled.</description>
     <mitre><id>T1562.001</id></mitre>
     <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
@@ -505,7 +514,7 @@
 
   <rule id="204125" level="7">
     <if_sid>204120</if_sid>
-    <regex type="pcre2">\[vim\.event\.(?:Account|Permission|Role)[A-Z]| : (?:Account \S+ was|Permission (?:created|changed|rule removed)|Password was changed) </regex>
+    <regex type="pcre2">\[vim\.event\.(?:Account|Permission|Role)[A-Z]| : (?:Account \S+ was|Permission (?:created|changed|rule removed)|Password was changed) |Set called with key '[\w.]+\.esxAdminsGroup</regex>
     <description>vSphere: an account, a role or a permission was changed.</description>
     <mitre><id>T1098</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
@@ -533,28 +542,54 @@
     <mitre><id>T1489</id><id>T1490</id></mitre>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
+
+  <rule id="204129" level="5">
+    <if_sid>204120</if_sid>
+    <regex type="pcre2">Guest operation (?:Start Program|Initiate File Transfer)</regex>
+    <description>vSphere: a program was started or a file was copied in a virtual machine.</description>
+    <mitre><id>T1059</id></mitre>
+  </rule>
 </group>
 
 <!-- CEF and LEEF have no common event codes. These rules read the name, the action and the severity. -->
 <group name="device,cef,">
   <rule id="204140" level="1" accuracy="0" noalert="1">
     <decoded_as>cef</decoded_as>
-    <alias name="srcip">src, c6a2, FTNTFGTremip, UNIFIclientIp, client_ip</alias>
+    <alias name="srcip">src, c6a2, FTNTFGTremip, UNIFIclientIp, client_ip, PanOSPublicIPv4</alias>
     <alias name="dstip">dst, c6a3</alias>
     <alias name="srcport">spt</alias>
     <alias name="dstport">dpt</alias>
     <alias name="protocol">proto</alias>
-    <alias name="action">act</alias>
+    <alias name="action">act, FTNTFGTaction, FortinetFortiGateaction</alias>
     <alias name="srcuser">suser, UNIFIadmin</alias>
-    <alias name="dstuser">duser, usrName, suser, UNIFIadmin</alias>
+    <alias name="dstuser">duser, usrName, PanOSSourceUserName, suser, UNIFIadmin</alias>
     <alias name="url">request</alias>
     <alias name="event.name">event.code</alias>
     <alias name="event.severity">sev, severity</alias>
-    <alias name="signature">UNIFIipsSignature, FTNTFGTattack, FTNTFGTvirus, ThreatID, event.name</alias>
+    <alias name="signature">UNIFIipsSignature, FTNTFGTattack, FTNTFGTvirus, ThreatID, PanOSThreatID, event.name</alias>
+    <alias name="threat.severity">FTNTFGTseverity, PanOSSeverity, event.severity</alias>
     <description>CEF or LEEF: all events.</description>
   </rule>
 
-  <rule id="204141" level="0" noalert="1">
+  <rule id="204144" level="6">
+    <if_sid>204140</if_sid>
+    <regex type="pcre2">(?i)(?:^(?:[^|]*\|){4,5}[^|=]{0,80}?|\bcat=\S{0,16}?)\b(?:threat|intrusion|ips|malware|virus|exploit|attack|honeypot|anomaly)\b|^[^=]*\|(?:SmartDefense|(?:New )?Anti.(?:Malware|Virus|Bot))\|</regex>
+    <match type="pcre2" negate="yes">^(?:[^|]*\|){4,5}(?:url|file)\||^LEEF:(?:[^|]*\|){5,8}?cat=THREAT\|[Ss]ubtype=(?:url|file)\|</match>
+    <throttle timeframe="3600">srcip, signature, action?</throttle>
+    <description>$(device.product): threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204145" level="10">
+    <if_sid>204144</if_sid>
+    <field name="threat.severity" type="osmatch">^8$|^9$|^10$|^High$|^Very-High$|^Critical$</field>
+    <throttle timeframe="3600">srcip, signature, dstip?, action?</throttle>
+    <description>$(device.product): severe threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <!-- Threats come first, because an attacker can put the words of a login into a request. -->
+  <rule id="204141" level="6" noalert="1">
     <if_sid>204140</if_sid>
     <regex type="pcre2">(?i)(?:log[ _-]?[io]n|\bauth(?:entication)?|sign[ -]?in)|logged in|Admin Accessed</regex>
     <field name="event.name" type="pcre2" negate="yes">(?i)threat|traffic|utm:|intrusion</field>
@@ -578,23 +613,6 @@
     <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
   </rule>
 
-  <rule id="204144" level="6">
-    <if_sid>204140</if_sid>
-    <regex type="pcre2">(?i)(?:^(?:[^|]*\|){4,5}[^|=]{0,80}?|\bcat=\S{0,16}?)\b(?:threat|intrusion|ips|malware|virus|exploit|attack|honeypot|anomaly)\b|^[^=]*\|(?:SmartDefense|(?:New )?Anti.(?:Malware|Virus|Bot))\|</regex>
-    <field name="event.code" type="osmatch" negate="yes">^url$|^file$</field>
-    <throttle timeframe="3600">srcip, signature</throttle>
-    <description>$(device.product): threat from $(srcip): $(signature).</description>
-    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
-  <rule id="204145" level="10">
-    <if_sid>204144</if_sid>
-    <field name="event.severity" type="osmatch">^8$|^9$|^10$|^High$|^Very-High$|^Critical$</field>
-    <throttle timeframe="3600">srcip, signature</throttle>
-    <description>$(device.product): severe threat from $(srcip): $(signature).</description>
-    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
-  </rule>
-
   <rule id="204146" level="6">
     <if_sid>204140</if_sid>
     <field name="event.severity" type="osmatch">^7$|^8$|^9$|^10$|^High$|^Very-High$|^Critical$</field>
@@ -615,6 +633,14 @@
     <description>$(device.product): a connection from $(srcip) to $(dstip) was blocked.</description>
     <group>device_drop,firewall_drop,</group>
   </rule>
+
+  <rule id="204149" level="4">
+    <if_sid>204148</if_sid>
+    <regex type="pcre2">^(?:[^|]*\|){4,5}(?:utm:|THREAT\|)|\|cat=THREAT\|</regex>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>$(device.product): a content filter blocked a request of $(srcip).</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
 </group>
 
 <group name="ids,suricata,">
@@ -626,6 +652,7 @@
     <alias name="srcport">src_port</alias>
     <alias name="dstport">dest_port</alias>
     <alias name="protocol">proto</alias>
+    <alias name="action">alert.action</alias>
     <alias name="signature">alert.signature</alias>
     <description>Suricata: all events.</description>
   </rule>
@@ -633,7 +660,7 @@
   <rule id="204161" level="6">
     <if_sid>204160</if_sid>
     <field name="event_type" type="osmatch">^alert$</field>
-    <throttle timeframe="3600">srcip, signature</throttle>
+    <throttle timeframe="3600">srcip, signature, action?</throttle>
     <description>Suricata: threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -641,7 +668,7 @@
   <rule id="204162" level="10">
     <if_sid>204161</if_sid>
     <field name="alert.severity" type="osmatch">^1$</field>
-    <throttle timeframe="3600">srcip, signature</throttle>
+    <throttle timeframe="3600">srcip, signature, dstip?, action?</throttle>
     <description>Suricata: severe threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -677,7 +704,7 @@
   <rule id="204167" level="10">
     <if_sid>204166</if_sid>
     <field name="severity" type="osmatch">^1$</field>
-    <throttle timeframe="3600">srcip, signature</throttle>
+    <throttle timeframe="3600">srcip, signature, dstip?</throttle>
     <description>Suricata or Snort: severe threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -697,8 +724,16 @@
     <description>Zeek: all events.</description>
   </rule>
 
+  <rule id="204186" level="1" accuracy="0" noalert="1">
+    <decoded_as>zeek-notice</decoded_as>
+    <alias name="srcip">src</alias>
+    <alias name="dstip">dst</alias>
+    <alias name="signature">note</alias>
+    <description>Zeek: all notices in the format with tabs.</description>
+  </rule>
+
   <rule id="204181" level="5">
-    <if_sid>204180</if_sid>
+    <if_sid>204180, 204186</if_sid>
     <field name="note" type="pcre2">::</field>
     <throttle timeframe="3600">srcip, signature</throttle>
     <description>Zeek: $(note): $(msg)</description>

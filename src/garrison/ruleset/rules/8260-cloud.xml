@@ -9,6 +9,7 @@
     <alias name="srcuser">aws.userIdentity.userName, aws.userIdentity.arn, aws.userIdentity.type, userIdentity.userName, userIdentity.arn, userIdentity.type</alias>
     <alias name="status">aws.errorCode, aws.responseElements.ConsoleLogin, errorCode, responseElements.ConsoleLogin</alias>
     <alias name="account_type">aws.userIdentity.type, userIdentity.type</alias>
+    <alias name="is_public">aws.requestParameters.publiclyAccessible, requestParameters.publiclyAccessible</alias>
     <description>CloudTrail: all events.</description>
   </rule>
 
@@ -17,7 +18,7 @@
     <action type="osmatch">^ConsoleLogin$</action>
     <status negate="yes">^Success$</status>
     <alias name="dstuser">srcuser</alias>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600">srcip, account_type?</throttle>
     <description>CloudTrail: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
     <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
@@ -50,7 +51,7 @@
 
   <rule id="204205" level="0" noalert="1">
     <if_sid>204200</if_sid>
-    <status type="pcre2">AccessDenied|Unauthorized</status>
+    <status type="pcre2">AccessDenied|Unauthorized|AuthFailure</status>
     <description>CloudTrail: all denied calls.</description>
   </rule>
 
@@ -73,7 +74,7 @@
 
   <rule id="204208" level="12">
     <if_sid>204200</if_sid>
-    <action type="osmatch">^StopLogging$|^DeleteTrail$|^DeleteFlowLogs$|^DeleteDetector$|^DisableSecurityHub$|^StopConfigurationRecorder$|^DeleteConfigurationRecorder$|^DeleteEventDataStore$|^LeaveOrganization$</action>
+    <action type="osmatch">^StopLogging$|^DeleteTrail$|^DeleteFlowLogs$|^DeleteDetector$|^DisableSecurityHub$|^StopConfigurationRecorder$|^DeleteConfigurationRecorder$|^DeleteEventDataStore$|^LeaveOrganization$|^DeleteDeliveryChannel$|^StopActivityStream$|^DeleteModelInvocationLoggingConfiguration$</action>
     <description>CloudTrail: $(srcuser) disabled logging or threat detection: $(action).</description>
     <mitre><id>T1562.008</id></mitre>
     <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
@@ -89,7 +90,7 @@
 
   <rule id="204210" level="7">
     <if_sid>204200</if_sid>
-    <action type="osmatch">^PutBucketPolicy$|^PutBucketAcl$|^DeleteBucketPolicy$|^DeleteBucketPublicAccessBlock$|^DeleteAccountPublicAccessBlock$|^ModifySnapshotAttribute$|^ModifyImageAttribute$|^ModifyDBSnapshotAttribute$|^UpdateTrail$|^PutEventSelectors$|^PutKeyPolicy$</action>
+    <action type="osmatch">^PutBucketPolicy$|^PutBucketAcl$|^DeleteBucketPolicy$|^DeleteBucketPublicAccessBlock$|^DeleteAccountPublicAccessBlock$|^ModifySnapshotAttribute$|^ModifyImageAttribute$|^ModifyDBSnapshotAttribute$|^CreateInstanceExportTask$|^UpdateTrail$|^PutEventSelectors$|^PutKeyPolicy$|^DisableEbsEncryptionByDefault$|^DeleteBucketEncryption$|^DeleteBucketReplication$|^SetRepositoryPolicy$|^UpdateProjectVisibility$|^StartExportTask$</action>
     <description>CloudTrail: $(srcuser) changed the access to data or its logging: $(action).</description>
     <mitre><id>T1537</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
@@ -97,7 +98,7 @@
 
   <rule id="204211" level="7">
     <if_sid>204200</if_sid>
-    <action type="osmatch">^DeleteBucket$|^ScheduleKeyDeletion$|^DisableKey$|^DeleteDBInstance$|^DeleteDBCluster$|^DeleteBackupVault$|^DeleteLogGroup$</action>
+    <action type="osmatch">^DeleteBucket$|^ScheduleKeyDeletion$|^DisableKey$|^DeleteDBInstance$|^DeleteDBCluster$|^DeleteBackupVault$|^DeleteLogGroup$|^DeleteDBSnapshot$|^DeleteDBClusterSnapshot$|^DeleteDBInstanceAutomatedBackup$</action>
     <description>CloudTrail: $(srcuser) deleted data or a key: $(action).</description>
     <mitre><id>T1485</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
@@ -105,7 +106,7 @@
 
   <rule id="204212" level="5">
     <if_sid>204200</if_sid>
-    <action type="osmatch">^AuthorizeSecurityGroupIngress$|^ModifySecurityGroupRules$|^CreateNetworkAclEntry$|^DeleteNetworkAclEntry$|^CreateVpcPeeringConnection$|^ImportKeyPair$</action>
+    <action type="osmatch">^AuthorizeSecurityGroupIngress$|^ModifySecurityGroupRules$|^CreateNetworkAclEntry$|^DeleteNetworkAclEntry$|^CreateVpcPeeringConnection$|^ImportKeyPair$|^AuthorizeDBSecurityGroupIngress$|^DisassociateWebACL$|^DeleteWebACL$|^CreateTrafficMirrorSession$|^EnableRegion$</action>
     <description>CloudTrail: $(srcuser) changed network access: $(action).</description>
     <mitre><id>T1562.007</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
@@ -124,9 +125,17 @@
     <if_sid>204200</if_sid>
     <field name="account_type" type="osmatch">^Root$</field>
     <action type="osmatch" negate="yes">^ConsoleLogin$</action>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600">srcip, action?</throttle>
     <description>CloudTrail: the root user called $(action).</description>
     <mitre><id>T1078.004</id></mitre>
+  </rule>
+
+  <rule id="204215" level="8">
+    <if_sid>204200</if_sid>
+    <action type="pcre2">^(?:Create|Modify|Restore)DB</action>
+    <field name="is_public" type="osmatch">^true$</field>
+    <description>CloudTrail: $(srcuser) gave a database a public address: $(action).</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
 </group>
 
@@ -147,7 +156,7 @@
     <action type="pcre2">^user\.(?:session\.start|authentication\.)</action>
     <status>^FAILURE$|^DENY$</status>
     <alias name="dstuser">srcuser</alias>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600">srcip</throttle>
     <description>Okta: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
     <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
@@ -173,7 +182,7 @@
 
   <rule id="204224" level="10">
     <if_sid>204220</if_sid>
-    <action type="osmatch">^user.account.privilege.grant$|^group.privilege.grant$|^system.api_token.create$|^system.idp.lifecycle.create$|^user.session.impersonation.initiate$</action>
+    <action type="osmatch">^user.account.privilege.grant$|^group.privilege.grant$|^system.api_token.create$|^system.idp.lifecycle.create$|^user.session.impersonation.initiate$|^user.session.impersonation.grant$</action>
     <description>Okta: $(srcuser) granted administrator rights or other wide access: $(action).</description>
     <mitre><id>T1098</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
@@ -181,7 +190,7 @@
 
   <rule id="204225" level="8">
     <if_sid>204220</if_sid>
-    <action type="osmatch">^user.mfa.factor.deactivate$|^user.mfa.factor.reset_all$|^user.mfa.factor.suspend$</action>
+    <action type="osmatch">^user.mfa.factor.deactivate$|^user.mfa.factor.reset_all$|^user.mfa.factor.suspend$|^system.mfa.factor.deactivate$</action>
     <description>Okta: $(srcuser) removed a second factor: $(action).</description>
     <mitre><id>T1556.006</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
@@ -207,7 +216,7 @@
 <group name="cloud,github,">
   <rule id="204240" level="1" accuracy="0" noalert="1">
     <decoded_as>json</decoded_as>
-    <regex type="pcre2">"integration": ?"github"|"_document_id"</regex>
+    <regex type="pcre2">"integration": ?"github"|"_document_id"|"actor_location"|"actor": ?"[^"]*", ?"org"</regex>
     <alias name="action">github.action</alias>
     <alias name="srcip">github.actor_ip, actor_ip</alias>
     <alias name="srcuser">github.actor, actor</alias>
@@ -216,7 +225,7 @@
 
   <rule id="204241" level="9">
     <if_sid>204240</if_sid>
-    <action type="pcre2">^(?:protected_branch\.(?:destroy|policy_override)|repository_ruleset\.destroy|(?:org|business)\.disable_(?:two_factor|saml|oauth)|ip_allow_list\.disable|audit_log_streaming\.destroy|\w*(?:secret_scanning|dependabot)\w*\.(?:disable|bypass)|repo\.advanced_security_disabled)</action>
+    <action type="pcre2">^(?:protected_branch\.(?:destroy|policy_override)|repository_ruleset\.destroy|(?:org|business)\.disable_(?:two_factor|saml|oauth)|org\.saml_disabled|ip_allow_list\.disable|audit_log_streaming\.destroy|\w*(?:secret_scanning|dependabot|vulnerability_alerts)\w*\.(?:disable|bypass)|repo\.advanced_security_disabled)</action>
     <description>GitHub: $(srcuser) removed or bypassed a protection: $(action).</description>
     <mitre><id>T1562.001</id></mitre>
     <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
@@ -240,8 +249,8 @@
 
   <rule id="204244" level="5">
     <if_sid>204240</if_sid>
-    <action type="pcre2">^(?:(?:public_key|hook|integration_installation|oauth_application)\.(?:create|config_changed)|personal_access_token\.access_granted|(?:protected_branch|repository_ruleset)\.update|\w+\.(?:\w+_actions_secret|register_self_hosted_runner))</action>
-    <description>GitHub: $(srcuser) changed keys, secrets, hooks, applications or branch rules: $(action).</description>
+    <action type="pcre2">^(?:(?:public_key|ip_allow_list_entry|hook|integration_installation|oauth_application)\.(?:create|config_changed)|org\.oauth_app_access_approved|\w+\.set_default_workflow_permissions|personal_access_token\.access_granted|(?:protected_branch|repository_ruleset)\.update|\w+\.(?:\w+_actions_secret|register_self_hosted_runner))</action>
+    <description>GitHub: $(srcuser) changed keys, secrets, hooks, applications or access rules: $(action).</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
 
@@ -258,7 +267,7 @@
     <decoded_as>json</decoded_as>
     <match>"office365"|"Workload"</match>
     <alias name="action">office365.Operation, Operation</alias>
-    <alias name="srcip">office365.ClientIP, office365.ActorIpAddress, office365.ClientIPAddress, ClientIP, ActorIpAddress, ClientIPAddress</alias>
+    <alias name="srcip">office365.ClientIP, office365.ActorIpAddress, office365.ClientIPAddress, office365.SenderIp, ClientIP, ActorIpAddress, ClientIPAddress, SenderIp</alias>
     <alias name="srcuser">office365.UserId, UserId</alias>
     <alias name="status">office365.ResultStatus, ResultStatus</alias>
     <description>Microsoft 365: all events.</description>
@@ -268,7 +277,7 @@
     <if_sid>204260</if_sid>
     <action type="osmatch">^UserLoginFailed$</action>
     <alias name="dstuser">srcuser</alias>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600">srcip</throttle>
     <description>Microsoft 365: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
     <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
@@ -309,15 +318,15 @@
 
   <rule id="204266" level="5">
     <if_sid>204260</if_sid>
-    <action type="pcre2">^(?:(?:Add|Delete) user|Reset user password|AnonymousLinkCreated|SiteCollectionAdminAdded|SearchExported)</action>
-    <description>Microsoft 365: $(srcuser) changed a user or shared data: $(action).</description>
+    <action type="pcre2">^(?:(?:Add|Delete) (?:user|application)|Reset user password|AnonymousLinkCreated|SiteCollectionAdminAdded|SearchExported)</action>
+    <description>Microsoft 365: $(srcuser) changed a user or an application, or shared data: $(action).</description>
     <mitre><id>T1098</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
   </rule>
 
   <rule id="204267" level="8">
     <if_sid>204260</if_sid>
-    <action type="osmatch">^FileMalwareDetected$|^AlertTriggered$|^TIMailData$|^DlpRuleMatch$</action>
+    <action type="osmatch">^FileMalwareDetected$|^AlertTriggered$|^TIMailData$|^DlpRuleMatch$|^MCAS_ALERT_</action>
     <description>Microsoft 365: $(srcuser) is named in a security alert: $(action).</description>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>

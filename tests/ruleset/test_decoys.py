@@ -1,0 +1,71 @@
+"""A harmless or blocked event must not hide a later event that differs in its target or its outcome."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from tests.ruleset.running import judge_all
+
+THREAT = 'date=2026-11-25 logid="0419016384" type="utm" severity="high" srcip=203.0.113.9 attack="Test" '
+REQUEST = '203.0.113.9 - - [25/Nov/2026:10:00:00 +0000] "GET /a/../../etc/passwd HTTP/1.1" %d 9 "-" "-"'
+SSH = "Nov 25 10:00:00 gate sshd[7]: Failed password for ana from 203.0.113.9 port 4001 ssh2"
+MYSQL = "2026-11-25 10:00:00 7 [Warning] Access denied for user 'root'@'203.0.113.9' (using password: YES)"
+
+
+def pod_shell(pod: str) -> str:
+    """Return an audit record. All records have the same id, because a client may choose it."""
+    record = {"apiVersion": "audit.k8s.io/v1", "stage": "ResponseStarted", "auditID": "1", "verb": "create"}
+    target = {"resource": "pods", "subresource": "exec", "name": pod}
+    return json.dumps(
+        record
+        | {"objectRef": target, "responseStatus": {"code": 101}, "requestURI": f"/api/v1/pods/{pod}/exec"}
+    )
+
+
+def root_call(name: str, **more: object) -> str:
+    record = {"eventSource": "a", "sourceIPAddress": "203.0.113.9", "userIdentity": {"type": "Root"}}
+    return json.dumps(record | {"eventName": name} | more)
+
+
+def windows_command(computer: str) -> str:
+    system = f"<EventID>4688</EventID><Channel>Security</Channel><Computer>{computer}</Computer>"
+    data = "<Data Name='CommandLine'>wevtutil cl Security</Data>"
+    return json.dumps({"Event": f"<Event><System>{system}</System><EventData>{data}</EventData></Event>"})
+
+
+PAIRS = {
+    "outcome": ("1", THREAT + 'action="dropped"', THREAT + 'action="detected"'),
+    "victim": ("1", THREAT + "dstip=192.0.2.1", THREAT + "dstip=192.0.2.2"),
+    "answered attack": ("1", REQUEST % 404, REQUEST % 200),
+    "service": ("1", SSH, "Nov 25 10:00:00 gate mariadbd[7]: " + MYSQL),
+    "pod": ("1", pod_shell("test"), pod_shell("vault")),
+    "root call": ("1", root_call("ListBuckets"), root_call("RunInstances")),
+    "cloud": (
+        "1",
+        '{"Workload": "a", "Operation": "UserLoginFailed", "ClientIP": "203.0.113.9"}',
+        root_call("ConsoleLogin", responseElements={"ConsoleLogin": "Failure"}),
+    ),
+    "forwarded computer": ("f", windows_command("win01"), windows_command("dc01")),
+}
+
+
+@pytest.mark.parametrize("name", PAIRS)
+def test_a_throttled_series_does_not_hide_another_event(name: str) -> None:
+    """The counts vary, because a composite rule answers only some events of a series."""
+    queue, decoy, other = PAIRS[name]
+    for count in range(2, 26):
+        verdicts = judge_all(((b"x", log.encode()) for log in [*[decoy] * count, other]), queue=queue)
+        assert [verdicts[place].is_alert for place in (0, 1, -1)] == [True, False, True], count
+
+
+def test_devices_without_a_host_name_do_not_hide_each_other() -> None:
+    senders = (b"192.0.2.1", b"192.0.2.1", b"192.0.2.2")
+    verdicts = judge_all(((sender, THREAT.encode()) for sender in senders), queue="2")
+    assert [verdict.is_alert for verdict in verdicts] == [True, False, True]
+
+
+def test_words_in_a_request_do_not_turn_a_threat_into_a_login() -> None:
+    log = b"CEF:0|Check Point|SmartDefense|1|IPS|Test|Very-High|src=203.0.113.9 request=/login_success"
+    assert judge_all([(b"x", log)])[0].level == 10
