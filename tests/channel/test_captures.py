@@ -13,6 +13,7 @@ import asyncio
 import hashlib
 import logging
 import re
+import socket
 from collections import deque
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -161,7 +162,8 @@ class Replay:
             deps,
         )
         self.server.driver.handover.checks = AllAlive()  # type: ignore[assignment]
-        self.datagrams = UdpPeers(self.server.driver)
+        with socket.socket(type=socket.SOCK_DGRAM) as unused:  # the recording delivers the datagrams
+            self.datagrams = UdpPeers(self.server.driver, unused)
         self.heard: dict[int, Heard] = {}
         self.transports: dict[int, Transport] = {}
         self.offered = deque(self._bundles_by_time())

@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import json
 import re
-from dataclasses import replace
+from dataclasses import asdict, replace
 from typing import Any
 from urllib.parse import quote
 
 from msgspec import structs
 
+from garrison.cluster.status.report import OutputStatus
 from garrison.console.ports import ApiAnswer
 from tests.api.lab import furnish
 from tests.console.pages.test_alerts import ALERT, COUNTED, GROUPED
@@ -95,6 +96,8 @@ def _cluster(word: str) -> dict[str, Any]:
     numbers = ("connected_agents events_per_s alerts_per_s waiting_bytes unfinished rules logs_free logs_size "
                "engine_free engine_size uptime_s").split()  # fmt: skip
     report = {**dict.fromkeys(numbers, 1.0), "closed": word, "engine": word, "version": word}
+    output = OutputStatus(name=word, kind=word, target=word, state="failing", lag_s=1.0, problem=word)
+    report |= {"name": word, "outputs": [asdict(output)]}
     nodes = [
         {
             "name": name,
