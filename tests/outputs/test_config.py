@@ -91,3 +91,10 @@ def test_an_error_names_its_line_and_no_secret(sections: str, text: str) -> None
     with pytest.raises(ConfigError, match=r"^etc/ossec\.conf:2: error") as raised:
         outputs_of(f"\n{sections}")
     assert text in str(raised.value) and "SECRET" not in str(raised.value)
+
+
+def test_the_parts_of_a_secret_are_secrets() -> None:
+    options = (
+        """<api_key>ana:first-key</api_key><options>{"a": "Bearer second-key", "b": "p@ss w/rd"}</options>"""
+    )
+    assert outputs_of(SCRIPT.format(options))[0].secrets >= {"first-key", "second-key", "p@ss w/rd"}

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import os
 import random
+import shutil
 from collections.abc import Sequence
 from datetime import timedelta
 from pathlib import Path
@@ -128,17 +128,34 @@ def test_a_pause_of_the_destination_does_not_end_its_failure(
         assert lab.deliver().state == "failing"
 
 
-def test_a_damaged_cursor_repeats_the_day_of_its_last_move(
-    peer: Recorder, caplog: pytest.LogCaptureFixture
+@pytest.mark.parametrize("damage", [b"", bytes(40), b'{"since":"\xff"}', None])
+def test_a_damaged_cursor_keeps_the_backlog_of_earlier_days(
+    peer: Recorder, damage: bytes | None, caplog: pytest.LogCaptureFixture
 ) -> None:
     with peer.lab() as lab:
-        lab.deliver(alert(1))
-    cursor = lab.home.output_state / "webhook/cursor.json"
-    cursor.write_bytes(b"")
-    os.utime(cursor, (0, NOW.replace(tzinfo=None).timestamp()))
-    with peer.lab() as lab:
+        lab.deliver(alert(1), after_s=delivery_serve.CHECKPOINT_EVERY_S)
         lab.deliver(alert(2))
-    assert peer.numbers == [1, 1, 2] and "cursor.json is damaged" in caplog.text
+    write_alerts(lab.home, TODAY, alert(3))
+    write_alerts(lab.home, TODAY + DAY, alert(4))
+    cursor = lab.home.output_state / "webhook/cursor.json"
+    cursor.unlink()
+    if damage is not None:
+        cursor.write_bytes(damage)
+    with peer.lab() as lab:
+        lab.deliver()
+    assert peer.numbers == [1, 2, 2, 3, 4] and "cursor.json is damaged" in caplog.text
+
+
+def test_an_output_waits_if_its_checkpoint_is_damaged_too(peer: Recorder) -> None:
+    with peer.lab() as lab:
+        lab.deliver(alert(1))
+    for path in (lab.home.output_state / "webhook").iterdir():
+        path.write_bytes(b"")
+    lab = peer.lab()
+    assert "delete this folder" in lab.deliver(alert(2)).problem
+    shutil.rmtree(lab.home.output_state / "webhook")
+    with lab:
+        assert lab.deliver(alert(3)).state == "ok" and peer.numbers == [1, 3]
 
 
 def test_a_dead_letter_that_cannot_be_written_holds_the_cursor(peer: Recorder) -> None:

@@ -47,6 +47,7 @@ SHOWN_SECTIONS = frozenset(
 _OPTION = re.compile(r"\s*([a-z_]{1,40}\.[a-z0-9_]{1,80})\s*=\s*(.*?)\s*")
 _SECRET_NAME = re.compile(
     r"(?:.*[_-])?(?:key|password|passwd|pass|passphrase|secret|secret_value|apikey|token|hook_url|credentials)"
+    r"|options"  # free text for an integration script, where sites keep tokens
 )
 _NO_SECRETS = frozenset({"use_password", "ssl_manager_key"})
 """A flag and a path, which are no secrets in spite of their names."""

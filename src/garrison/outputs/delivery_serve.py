@@ -43,6 +43,9 @@ MAX_LAG_S = 300.0
 MEASURE_EVERY_S = 5.0
 """Age of the lag in bytes. Half lists the files twice as often; twice shows an older number."""
 
+CHECKPOINT_EVERY_S = 60.0
+"""Half syncs the disk twice as often; twice repeats more alerts after a power failure."""
+
 REFUSAL_SHOWN_S = 600.0
 """A dead letter is a problem for this time, and is logged once in it. Half may go unnoticed; twice warns
 after the repair."""
@@ -60,6 +63,7 @@ class OutputDelivery:
         self._backoff = Backoff(entropy, first_s=FIRST_RETRY_S, max_s=MAX_RETRY_S)
         self._reading: tuple[AlertFileReader, OutputBacklog] | None = None
         self._saved: OutputCursor | None = None
+        self._checkpoint_at = -math.inf
         self._letters: list[DeadLetter] = []
         self._batch_size = sys.maxsize
         """Halves after a refused batch, and doubles after an accepted one."""
@@ -187,8 +191,11 @@ class OutputDelivery:
             await asyncio.to_thread(self._store.add_dead_letters, self._letters)
             self._letters = []
         if cursor != self._saved:
+            is_due = self._clock.monotonic() - self._checkpoint_at >= CHECKPOINT_EVERY_S
             try:
-                await asyncio.to_thread(self._store.save, cursor, durable=self._saved is None)
+                await asyncio.to_thread(self._store.save, cursor, is_checkpoint=is_due)
+                if is_due:
+                    self._checkpoint_at = self._clock.monotonic()
                 self._saved, self._disk_fault = cursor, ""
             except StoreError as error:
                 self._disk_fault = f"the cursor is not saved, so a restart repeats alerts: {error}"

@@ -1,6 +1,7 @@
 """The files of one output. Blocking; runs in a thread. All methods raise `StoreError`.
 
 queue/outputs/NAME/cursor.json         the place before the first alert that is not delivered
+queue/outputs/NAME/checkpoint.json     a slightly older cursor, which is synced to the disk
 logs/outputs/NAME.dead.json            dead letters: {"timestamp":…,"id":…,"reason":…,"alert":{…}}
 """
 
@@ -10,6 +11,7 @@ import logging
 import os
 from collections.abc import Sequence
 from datetime import date, datetime
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -43,27 +45,32 @@ class OutputStore:
     def __init__(self, context: OutputContext) -> None:
         self._context = context
         self._path = context.folder / "cursor.json"
+        self._checkpoint = context.folder / "checkpoint.json"
         self.dead_letters = context.home.dead_letters / f"{context.config.name}.dead.json"
         self.files = FollowedFiles(context.home.logs)
 
     def load(self) -> OutputCursor:
-        """Return the saved cursor; for a new output, the place that `<start_at>` names."""
-        try:
-            return msgspec.json.decode(self._path.read_bytes(), type=OutputCursor)
-        except FileNotFoundError:
-            today = self._context.clock.now().astimezone().date()
-            return OutputCursor(date.min) if self._context.config.sends_past else self.files.end(today)
-        except ValueError:
-            day = date.fromtimestamp(self._path.stat().st_mtime)
-            log.error("%s is damaged; the output sends all alerts since %s again", self._path, day)
-            return OutputCursor(day)
-        except OSError as error:
-            raise StoreError(str(self._path), error.strerror or str(error)) from error
+        """Return the saved cursor, else the checkpoint; for a new output, the place that `<start_at>` names.
 
-    def save(self, cursor: OutputCursor, *, durable: bool) -> None:
-        """Replace the cursor. Without `durable`, a power failure may bring an older one back, which repeats alerts."""
+        If both are damaged, the operator must choose, because any guess may skip a backlog or repeat months.
+        """
+        if cursor := _read_cursor(self._path):
+            return cursor
+        if cursor := _read_cursor(self._checkpoint):
+            log.error("%s is damaged; the output repeats the alerts since its checkpoint", self._path)
+            return cursor
+        if self._path.exists() or self._checkpoint.exists():
+            remedy = "the cursor is damaged; delete this folder, and the output begins at its <start_at>"
+            raise StoreError(str(self._path.parent), remedy)
+        today = self._context.clock.now().astimezone().date()
+        return OutputCursor(date.min) if self._context.config.sends_past else self.files.end(today)
+
+    def save(self, cursor: OutputCursor, *, is_checkpoint: bool) -> None:
+        """Replace the cursor. Only a checkpoint is certain to outlive a power failure."""
         make_folder(self._path.parent, FOLDER_MODE)
-        write_atomic(self._path, msgspec.json.encode(cursor), durable=durable)
+        if is_checkpoint:
+            write_atomic(self._checkpoint, msgspec.json.encode(cursor))
+        write_atomic(self._path, msgspec.json.encode(cursor), durable=False)
 
     def add_dead_letters(self, letters: Sequence[DeadLetter]) -> None:
         """Append the letters, and sync them to the disk."""
@@ -80,3 +87,13 @@ class OutputStore:
                 os.fdatasync(file.fileno())
         except OSError as error:
             raise StoreError(str(path), error.strerror or str(error)) from error
+
+
+def _read_cursor(path: Path) -> OutputCursor | None:
+    """Return None for a file that is missing or damaged."""
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=OutputCursor)
+    except (FileNotFoundError, ValueError):
+        return None
+    except OSError as error:
+        raise StoreError(str(path), error.strerror or str(error)) from error

@@ -8,7 +8,7 @@ import orjson
 import pytest
 
 from tests.outputs.lab import OutputLab, alert, indexer_section
-from tests.outputs.peers import HttpReceiver, http_answer
+from tests.outputs.peers import HttpReceiver, certificate, http_answer, trusting
 
 
 def items(*statuses: int) -> list[bytes]:
@@ -60,3 +60,16 @@ def test_misfits_get_a_second_try_and_wait_if_it_is_delayed(tmp_path: Path, sche
     _, first, second, third = (body for *_, body in peer.requests)
     assert second.count(rb'"data_text":"{\"srcip') == 3 and b'"data"' not in second
     assert third.splitlines() == first.splitlines()[6:]
+
+
+def test_missing_certificates_are_reported_before_the_first_alert(tmp_path: Path) -> None:
+    section = indexer_section("https://0.0.0.0:9200", options=trusting(tmp_path / "server.pem"))
+    with OutputLab(tmp_path, section) as lab:
+        assert "server.pem: No such file or directory; correct <ssl> in <indexer>" in lab.deliver().problem
+        certificate(tmp_path)
+        assert lab.deliver().state == "ok"
+
+
+def test_a_missing_login_names_its_options(tmp_path: Path) -> None:
+    with HttpReceiver(http_answer(401)) as peer, OutputLab(tmp_path, indexer_section(peer.url)) as lab:
+        assert "401 Unauthorized; set <username> and <password>" in lab.deliver(alert(1)).problem

@@ -16,8 +16,10 @@ from garrison.ground.query import QueryError, parse_query
 SCHEMAS = ("wazuh", "ecs", "ocsf")
 
 MIN_TOKEN_CHARS = 8
-"""Parts of a secret URL from this length on are masked alone, too. Half masks ordinary words; twice shows
+"""Parts of a secret from this length on are masked alone, too. Half masks ordinary words; twice shows
 short tokens."""
+
+_TOKEN = re.compile(rf"""[^/?&=:@#,\s"']{{{MIN_TOKEN_CHARS},}}""")
 
 
 def output_of(
@@ -128,7 +130,8 @@ def http_url(section: Section, element: XmlElement) -> str:
 def secrets_of(elements: Iterable[XmlElement]) -> frozenset[str]:
     """Return the values of secret options, and the parts of them that a library or a script may print alone."""
     found = {each.text for each in elements if each.text and is_secret(each.name)}
-    for url in [each for each in found if "://" in each]:
-        found.update(re.findall(rf"[^/?&=:@#]{{{MIN_TOKEN_CHARS},}}", url))
-        found.update(re.findall(r"://[^/:]*:([^/@]+)@", url))
+    for secret in list(found):
+        found.update(_TOKEN.findall(secret))
+        found.update(re.findall(r"://[^/:]*:([^/@]+)@", secret))
+        found.update(re.findall(rf'":\s*"([^"]{{{MIN_TOKEN_CHARS},}})"', secret))  # values in <options>
     return frozenset(found | set(map(unquote, found)))

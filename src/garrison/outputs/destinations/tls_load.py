@@ -12,10 +12,11 @@ from garrison.outputs.destination import DestinationAway
 
 async def load_client_tls(config: TlsConfig | None, home: Path) -> ssl.SSLContext:
     """Return a context that verifies the server's certificate and name. Raises `DestinationAway` with the faulty file."""
-    return await asyncio.to_thread(_load, config or TlsConfig(), home)
+    return await asyncio.to_thread(client_tls, config or TlsConfig(), home)
 
 
-def _load(config: TlsConfig, home: Path) -> ssl.SSLContext:
+def client_tls(config: TlsConfig, home: Path) -> ssl.SSLContext:
+    """As `load_client_tls`. Blocking."""
     context, name = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), "the host's certificates"
     try:
         if not config.authorities:

@@ -22,7 +22,7 @@ from garrison.outputs.destinations.http_client import (
     basic_login,
 )
 from garrison.outputs.destinations.indexer import bulk
-from garrison.outputs.destinations.tls_load import load_client_tls
+from garrison.outputs.destinations.tls_load import client_tls, load_client_tls
 
 log = logging.getLogger(__name__)
 
@@ -39,6 +39,13 @@ class IndexerDestination(Destination):
         self._host = ""
         self._http: HttpSender | None = None
         self._may_use_templates = True
+        if config.tls is not None:
+            # The default configuration of 4.x names Filebeat's certificates: report that before the first alert.
+            try:
+                client_tls(config.tls, context.home.root)
+            except DestinationAway as error:
+                remedy = "correct <ssl> in <indexer>, or set its <enabled> to no"
+                raise DestinationAway(f"{error}; {remedy}") from None
 
     async def start(self) -> None:
         config = self._config
@@ -93,6 +100,9 @@ class IndexerDestination(Destination):
         return bulk.receipt_of(answer.body, len(batch))
 
     def _failure(self, answer: DestinationAnswer) -> DestinationAway:
+        if answer.status == 401 and not (self._config.username or self._config.api_key):
+            remedy = "set <username> and <password>, because the keystore of 4.x is not read"
+            return DestinationAway(f"{self._host}: {answer.reason}; {remedy}")
         return DestinationAway(
             f"{self._host}: {answer.reason}{bulk.explanation_of(answer.body)}", answer.retry_after_s
         )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
-from aiokafka import AIOKafkaProducer
+from aiokafka import AIOKafkaProducer, conn
 from aiokafka.errors import KafkaConnectionError, KafkaError, MessageSizeTooLargeError
 
 from garrison.config.outputs.kinds import BrokerConfig
@@ -15,6 +15,29 @@ from garrison.outputs.destination import BatchReceipt, Destination, DestinationA
 from garrison.outputs.destinations.tls_load import load_client_tls
 
 _TOO_LARGE = "the alert is larger than the producer or the topic allows"
+
+MAX_FRAME_BYTES = 16 << 20
+"""Half may refuse the metadata of a very large cluster; twice lets a wrong server take more memory."""
+
+
+class _BoundedProtocol(conn.AIOKafkaProtocol):  # type: ignore[misc]
+    """Ends a connection that announces a larger answer. Each answer begins with its size in four bytes."""
+
+    def connection_made(self, transport: asyncio.Transport) -> None:
+        self._abort, self._unframed = transport.abort, bytearray()
+        super().connection_made(transport)
+
+    def data_received(self, data: bytes) -> None:
+        self._unframed += data
+        while len(self._unframed) >= 4 + (size := int.from_bytes(self._unframed[:4])):
+            del self._unframed[: 4 + size]
+        if size > MAX_FRAME_BYTES:
+            self._abort()
+        else:
+            super().data_received(data)
+
+
+conn.AIOKafkaProtocol = _BoundedProtocol  # aiokafka has no option for this limit; only this output uses it
 
 
 class KafkaDestination(Destination):

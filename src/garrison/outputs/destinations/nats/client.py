@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from nats import errors
 from nats.aio.client import Client
 from nats.js.errors import APIError, NoStreamResponseError
+from nats.protocol.parser import Parser
 
 from garrison.config.outputs.kinds import BrokerConfig
 from garrison.outputs.alert import OutgoingAlert
@@ -17,6 +18,18 @@ from garrison.outputs.destinations.tls_load import load_client_tls
 
 _HEADER_BYTES = len(b"NATS/1.0\r\nNats-Msg-Id: \r\n\r\n")
 _TOO_LARGE_FOR_STREAM = 10054
+
+MAX_UNPARSED_BYTES = 1 << 20
+"""Half may cut the greeting of a very large cluster; twice lets a wrong server take more memory."""
+
+
+class _BoundedParser(Parser):
+    """nats-py has no option that limits a message from the server."""
+
+    async def parse(self, data: bytes = b"") -> None:
+        if len(self.buf) > MAX_UNPARSED_BYTES:
+            raise errors.ProtocolError
+        await super().parse(data)
 
 
 class NatsDestination(Destination):
@@ -33,6 +46,7 @@ class NatsDestination(Destination):
     async def start(self) -> None:
         config = self._config
         self._client, self._last_error = Client(), None
+        self._client._ps = _BoundedParser(self._client)
         try:
             await self._client.connect(
                 [f"nats://{server}" for server in config.servers],
@@ -57,7 +71,7 @@ class NatsDestination(Destination):
             if isinstance(result, NoStreamResponseError):
                 raise DestinationAway(f"no stream takes the subject {self._config.topic}")
             if isinstance(result, BaseException):
-                raise DestinationAway(failure_text(self._last_error or result))
+                raise DestinationAway(failure_text(self._last_error or self._client.last_error or result))
         return BatchReceipt(
             len(batch), {index: str(reason) for index, reason in enumerate(results) if reason}
         )
