@@ -19,6 +19,7 @@ from tests.node.test_api import client_of
 from tests.sigma.lab import rule
 from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import Cluster, cluster
+from tests.support.forked import run_garrison
 from tests.support.ports import free_ports
 
 SYSLOG = """
@@ -160,11 +161,15 @@ def test_a_sigma_set_is_rehearsed_shared_and_undone(
     update = ("sigma", "update", str(tmp_path))
     noisy = nodes.try_garrison("m1", *update, "--max-alerts-per-day", "1")
     assert noisy.returncode == 1 and "too many alerts" in noisy.stderr, noisy
-    assert "w2 is not the master" in nodes.try_garrison("w2", *update, "--no-rehearsal").stderr
+    convert = ["sigma", "convert", str(tmp_path), "--out", str(nodes["w2"].home / "etc/rules")]
+    for refused in (nodes.try_garrison("w2", *update), run_garrison(convert)):
+        assert "w2 is not the master" in refused.stderr and not refused.stdout
     assert not list(nodes.folder.glob("*/etc/rules/*sigma*"))
     assert nodes.garrison("m1", *update, "--no-rehearsal").returncode == 0
     wait_for_rules(before + 1)
     wait_for_alerts(3, text="Stranger")
+    tried = api.post("/x/v1/logtest", json={"log": "Dec 10 06:55:46 gate sshd[1]: user intruder"})["data"]
+    assert tried["sigma"]["output"]["rule"]["description"] == "Stranger"
     assert nodes.garrison("m1", "sigma", "undo").returncode == 0
     wait_for_rules(before)
 

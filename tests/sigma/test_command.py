@@ -124,3 +124,12 @@ def test_a_doubtful_change_leaves_all_files(
     ):
         assert main(["sigma", *words]) == status and text in "".join(capsys.readouterr())
         assert {path: path.read_bytes() for path in public.parent.iterdir()} == before
+
+
+@pytest.mark.parametrize("option", ["--since", "--max-alerts-per-day"])
+def test_a_wrong_option_of_the_rehearsal_is_named_at_once(
+    option: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with pytest.raises(SystemExit):
+        main(["sigma", "update", "rules", option, "-4"])
+    assert f"argument {option}:" in capsys.readouterr().err

@@ -15,6 +15,7 @@ CALL = f'type=SYSCALL {AUDIT} syscall=59 a0=55 pid=9 uid=0 exe="/usr/bin/dash"\x
 TIME = "[10/Dec/2026:06:55:46 +0000]"
 PROCESS = "product: {}, category: process_creation".format
 SERVICE = "product: {}, service: {}".format
+ZEEK = {"id.orig_h": "192.0.2.1"}
 
 # fmt: off
 CASES: dict[str, tuple[str, str, object]] = {
@@ -60,6 +61,28 @@ CASES: dict[str, tuple[str, str, object]] = {
     "entra-audit": (SERVICE("azure", "auditlogs"), "{Category: Policy, properties.message: Add policy}",
         {"category": "AuditLogs", "properties": {"category": "Policy", "loggedByService": "s", "activityDisplayName": "Add policy"}}),
     "entra-sign-in": (SERVICE("azure", "signinlogs"), "{Status: Success}", {"conditionalAccessStatus": "notApplied", "userPrincipalName": "u", "status": {"errorCode": 0}}),
+    "entra-graph": (SERVICE("azure", "auditlogs"), "{properties.result: failure, properties.targetResources|contains: Admin, failure_status_reason: r}",
+        {"azure_tag": "azure-ad-graph", "loggedByService": "s", "activityDisplayName": "a", "result": "failure", "resultReason": "r", "targetResources": [{"displayName": "Admin"}]}),
+    "entra-service": (SERVICE("azure", "signinlogs"), "{ResultType: 53003, NetworkLocationDetails: '[]'}",
+        {"category": "ServicePrincipalSignInLogs", "resultType": "53003", "properties": {"networkLocationDetails": []}}),
+    "entra-risk": (SERVICE("azure", "riskdetection"), "{riskEventType: unlikelyTravel}", {"integration": "ms-graph", "ms-graph": {"riskEventType": "unlikelyTravel"}}),
+    "azure-export": (SERVICE("azure", "activitylogs"), "{OperationNameValue: a/write}", {"resourceId": "/r", "category": "Administrative", "operationName": "A/WRITE"}),
+    "azure-analytics": (SERVICE("azure", "activitylogs"), "{operationName: b/write}", {"OperationName": "", "OperationNameValue": "B/WRITE"}),
+    "azure-api": (SERVICE("azure", "activitylogs"), "{operationName: c/write, CategoryValue: Administrative}",
+        {"eventDataId": "1", "resourceId": "/r", "category": {"value": "Administrative"}, "operationName": {"value": "c/write", "localizedValue": "Create C"}}),
+    "gcp": (SERVICE("gcp", "gcp.audit"), "{gcp.audit.method_name: v*.Compute.Firewalls.Delete, data.protoPayload.authorizationInfo.granted: true}",
+        {"integration": "gcp", "gcp": {"logName": "l", "protoPayload": {"methodName": "v1.compute.firewalls.delete", "authorizationInfo": [{"granted": True}]}}}),
+    "workspace": (SERVICE("gcp", "google_workspace.login"), "{protoPayload.metadata.event.eventName: suspicious_login}",
+        {"logName": "l", "protoPayload": {"metadata": {"event": [{"eventName": "suspicious_login"}]}}}),
+    "okta": (SERVICE("okta", "okta"), "{securityContext.isProxy: 'true', target.displayName: Console}",
+        {"eventType": "user.session.start", "published": "2026", "actor": {}, "securityContext": {"isProxy": True}, "target": [{"displayName": "Console"}]}),
+    "onelogin": (SERVICE("onelogin", "onelogin.events"), "{event_type_id: 3}", {"event_type_id": 3, "account_id": 1}),
+    "zeek-rpc": (SERVICE("zeek", "dce_rpc"), "{endpoint: svcctl}", {**ZEEK, "endpoint": "svcctl", "operation": "CreateServiceW"}),
+    "zeek-http": (SERVICE("zeek", "http"), "{c-uri: /wsman}", {**ZEEK, "uri": "/wsman", "request_body_len": 0, "tags": []}),
+    "zeek-kerberos": (SERVICE("zeek", "kerberos"), "{cipher: rc4-hmac}", {**ZEEK, "request_type": "TGS", "cipher": "rc4-hmac"}),
+    "zeek-rdp": (SERVICE("zeek", "rdp"), "{id.orig_h|cidr: 192.0.2.0/24}", {**ZEEK, "cert_count": 0}),
+    "zeek-smb": (SERVICE("zeek", "smb_files"), r"{path|endswith: '\ADMIN$'}", {**ZEEK, "action": "SMB::FILE_OPEN", "path": r"\\pc\ADMIN$", "name": "a.exe", "size": 0}),
+    "zeek-x509": (SERVICE("zeek", "x509"), "{certificate.serial: 8BB00EE}", {"certificate.serial": "8BB00EE"}),
     "github": (SERVICE("github", "audit"), "{action: repo.destroy}", {"integration": "github", "github": {"action": "repo.destroy"}}),
     "kubernetes": (SERVICE("kubernetes", "audit"), "{apiGroup: apps}", {"auditID": "1", "verb": "patch", "objectRef": {"apiGroup": "apps"}}),
     "macos": (PROCESS("macos"), "{Image: /bin/ls, CommandLine: ls -l}",

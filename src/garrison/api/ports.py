@@ -141,6 +141,10 @@ class Ruleset(Protocol):
         """The rules, decoders or lists in these files."""
         ...
 
+    async def sigma_rules(self) -> list[dict[str, Any]]:
+        """The rules in the sets of Sigma rules."""
+        ...
+
     def folders(self, kind: Kind) -> list[str]:
         """The configured folders."""
         ...

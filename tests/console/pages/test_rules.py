@@ -17,6 +17,7 @@ from garrison.console.ports import ApiCall
 from garrison.console.texts.rule_items import children_of, conditions_of, in_force, parents_of
 from garrison.console.texts.rule_texts import overwriting, with_copy, written
 from garrison.console.visit import digest
+from tests.sigma.lab import converted, rule, set_file, uuid_of
 from tests.support.api.played import PlayedApi, answer_of, played
 from tests.support.console.pages import Lab, console
 
@@ -193,6 +194,25 @@ def test_checking_tells_findings_and_the_difference(tmp_path: Path) -> None:
             "kind=decoders&file=new.xml&wait_for_complete=true",
             b"a\nb\n",
         )
+
+    on_ruleset(tmp_path, work)
+
+
+def test_a_sigma_rule_has_a_page_and_shows_in_the_log_test(tmp_path: Path) -> None:
+    async def work(lab: Lab, api: PlayedApi) -> None:
+        rules = set_file(converted(rule("[<i>knock]", "product: linux", "<b>odd")))
+        (tmp_path / "etc/rules/local.sigma.jsonl").write_bytes(b"damaged\n" + rules.text)
+        page = await lab.get("/rules/300000")
+        assert "&lt;b&gt;odd" in page and "&lt;i&gt;knock" in page
+        assert f"/alerts?rule_group=sigma_{uuid_of('<b>odd')}" in links(page)
+        await lab.get("/rules/300001", 404)
+
+        match = {"id": "300000", "level": 12, "description": "odd"}
+        tried = {"output": {}, "sigma": {"alert": True, "output": {"rule": {"sigma": [match]}}}}
+        api.answers["POST /x/v1/logtest/draft"] = {"faults": [], "trials": [tried]}
+        form = {"text": "a", "logs": "knock", "proof": next(iter(lab.console.sessions._all.values())).proof}
+        page = str((await lab.ask("POST", f"{EDITOR}/check?folder=etc/rules", form)).body.content)
+        assert "/rules/300000" in links(page) and "raises an alert" in page and "No rule matches" not in page
 
     on_ruleset(tmp_path, work)
 

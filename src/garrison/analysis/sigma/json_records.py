@@ -44,11 +44,20 @@ _AZURE_AUDIT = {
     "operationName": "activityDisplayName",
     "activityType": "activityDisplayName",
     "Status": "result",
+    "failure_status_reason": "resultReason",
+    "properties.result": "result",
+    "properties.targetResources": "targetResources",
 }
 _AZURE_ACTIVITY = {
     "operationName": "OperationNameValue",
     "OperationNameValue": "operationName",
     "CategoryValue": "category",
+}
+_AZURE_ACTIVITY_API = {  # the REST API and the portal wrap each name with its translation
+    "operationName": "operationName.value",
+    "OperationNameValue": "operationName.value",
+    "CategoryValue": "category.value",
+    "ResourceProviderValue": "resourceProviderName.value",
 }
 _AZURE_SIGN_IN = {
     "ResultType": "status.errorCode",
@@ -56,6 +65,9 @@ _AZURE_SIGN_IN = {
     "ClientApp": "clientAppUsed",
     "Username": "userPrincipalName",
 }
+_AZURE_SIGN_IN_LOGS = (
+    "SignInLogs|NonInteractiveUserSignInLogs|ServicePrincipalSignInLogs|ManagedIdentitySignInLogs"
+)
 _KUBERNETES = {
     "apiGroup": "objectRef.apiGroup",
     "hostPath": "requestObject.spec.volumes.hostPath.path",
@@ -82,8 +94,10 @@ PRODUCTS = (
     ),
     JsonProduct(("azure/activitylogs",), ("resourceId", "category=Administrative"), _AZURE_ACTIVITY),
     JsonProduct(("azure/activitylogs",), ("OperationNameValue",), _AZURE_ACTIVITY),
+    JsonProduct(("azure/activitylogs",), ("eventDataId", "operationName", "resourceId"), _AZURE_ACTIVITY_API),
     JsonProduct(("azure/auditlogs",), ("loggedByService", "activityDisplayName"), _AZURE_AUDIT),
     JsonProduct(("azure/signinlogs",), ("conditionalAccessStatus", "userPrincipalName"), _AZURE_SIGN_IN),
+    JsonProduct(("azure/signinlogs",), ("resultType", f"category={_AZURE_SIGN_IN_LOGS}"), _AZURE_SIGN_IN),
     JsonProduct(("azure/riskdetection",), ("riskEventType",)),
     JsonProduct(("bitbucket/audit",), ("auditType",)),
     JsonProduct(("gcp/gcp.audit", "gcp/google_workspace.login"), ("protoPayload", "logName"), _GCP),
@@ -157,6 +171,8 @@ def _values(product: JsonProduct, found: list[tuple[str, Any]]) -> dict[bytes, b
         lists[b"commandline"] = [b" ".join(lists[b"commandline"])]
     elif product.names is _AZURE_SIGN_IN:  # rules use the word of Azure's portal
         lists.setdefault(b"status", []).append(b"Success" if b"0" in lists[b"resulttype"] else b"Failure")
+        if ("networkLocationDetails", []) in found:  # and the text of Log Analytics for this empty array
+            lists[b"networklocationdetails"] = [b"[]"]
     return {key: SEPARATOR.join(dict.fromkeys(filter(None, texts))) for key, texts in lists.items()}
 
 

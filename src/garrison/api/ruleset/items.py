@@ -9,7 +9,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
+import msgspec
+
 from garrison.analysis.rules.cdb import read_list
+from garrison.analysis.sigma.model import decode_set
+from garrison.analysis.source import SourceFile
 from garrison.analysis.syntax import RuleElementNode, read_elements
 from garrison.ground.errors import RuleError
 
@@ -66,6 +70,23 @@ def rules_of(file: RulesetFile) -> list[Item]:
             names = _words(root.attribute("name") or b"")
             found += [_rule(child, names, file) for child in root.children if child.name.lower() == "rule"]
     return [rule for rule in found if rule is not None]
+
+
+def sigma_rules_of(file: RulesetFile) -> list[Item]:
+    """The rules of a set of Sigma rules, without its damaged lines."""
+    return [
+        {
+            "id": rule.id,
+            "level": rule.level,
+            "description": rule.title,
+            "uuid": rule.uuid,
+            "author": rule.author,
+            "mitre": list(rule.techniques),
+            "logic": msgspec.to_builtins(rule.logic),
+            **file.item(),
+        }
+        for rule in decode_set(SourceFile(path=file.path, text=file.content), []).values()
+    ]
 
 
 def _words(text: bytes) -> list[str]:

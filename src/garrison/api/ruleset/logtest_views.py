@@ -46,6 +46,7 @@ def explained_result(data: Mapping[str, Any]) -> Item:
         "alert": data["alert"],
         "messages": data.get("messages", []),
         "explain": data.get("trace"),
+        **({"sigma": data["sigma"]} if "sigma" in data else {}),
     }
 
 

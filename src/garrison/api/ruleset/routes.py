@@ -38,6 +38,13 @@ def ruleset_routes() -> list[Route]:
             views.rules,
             query=[ids, STATUS, level, *values, file, FOLDER, *listing()],
         ),
+        route(
+            "GET /x/v1/sigma/rules",
+            rules_read,
+            "list Sigma rules",
+            views.sigma_rules,
+            query=[ids, *listing()],
+        ),
         route("GET /rules/groups", rules_read, "groups of rules", views.rule_groups, query=bare),
         route(
             "GET /rules/requirement/{requirement}",

@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Literal
 
+from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.api.ruleset import items
 from garrison.api.ruleset.items import Item, RulesetFile
 from garrison.config.model import FolderConfig, RulesetConfig
@@ -54,6 +55,14 @@ class RulesetFiles:
         async with self._lock:
             return await asyncio.to_thread(self._items, kind)
 
+    async def sigma_rules(self) -> list[Item]:
+        """The rules in all sets of Sigma rules. They are large and rarely read, so they do not stay in memory."""
+        async with self._lock:
+            return await asyncio.to_thread(self._sigma_rules)
+
+    def _sigma_rules(self) -> list[Item]:
+        return [rule for file in self._files("rules", SET_SUFFIX) for rule in items.sigma_rules_of(file)]
+
     def folders(self, kind: Kind) -> list[str]:
         """The configured folders of the kind."""
         config = self._config()
@@ -68,10 +77,10 @@ class RulesetFiles:
         """True when the folder exists on this disk."""
         return (self._root / folder).is_dir()
 
-    def _files(self, kind: Kind) -> list[RulesetFile]:
+    def _files(self, kind: Kind, suffix: str = ".xml") -> list[RulesetFile]:
         found = []
         for folder in self.folders(kind):
-            for name, place in self._names(kind, folder):
+            for name, place in self._names(kind, folder, suffix):
                 content = self._content(place, name)
                 if content is not None:
                     found.append(RulesetFile(name, place, self._is_enabled(kind, place, name), content))
@@ -79,13 +88,13 @@ class RulesetFiles:
                     raise StoreError(folder, f"more than {MAX_FILES} files")
         return found
 
-    def _names(self, kind: Kind, folder: str) -> list[tuple[str, str]]:
+    def _names(self, kind: Kind, folder: str, suffix: str) -> list[tuple[str, str]]:
         """(name, folder) of the files. Lists may also be in subfolders."""
         base = self._root / folder
         if not base.is_dir():
             return []
         if kind != "lists":
-            return sorted((path.name, folder) for path in base.glob("*.xml") if _is_plain(path))
+            return sorted((path.name, folder) for path in base.glob(f"*{suffix}") if _is_plain(path))
         return sorted(
             (path.name, str(path.parent.relative_to(self._root)))
             for path in base.rglob("*")

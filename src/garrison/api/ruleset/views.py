@@ -61,6 +61,13 @@ SHAPE_OF_RULES = shape_of(
     numbers=["id", "level"],
     objects=["details"],
 )
+SHAPE_OF_SIGMA_RULES = shape_of(
+    ["description", "uuid", "author", "mitre", "filename", "relative_dirname", "status"],
+    ident="id",
+    order="id",
+    numbers=["id", "level"],
+    objects=["logic"],
+)
 SHAPE_OF_DECODERS = shape_of(
     ["name", "filename", "relative_dirname", "status"],
     ident="name",
@@ -126,6 +133,15 @@ async def rules(call: Call, api: Api) -> Answer:
             member = {"group": "groups", "nist-800-53": "nist_800_53"}.get(name, name)
             found = [item for item in found if value in item[member]]
     return _listed(call, found, SHAPE_OF_RULES, "rules", failures)
+
+
+async def sigma_rules(call: Call, api: Api) -> Answer:
+    """List the Sigma rules in the sets that the caller may read."""
+    call.rights.demand_somewhere("rules:read")
+    wanted = set(map(int, call["rule_ids"]))
+    found = [item for item in await api.ruleset.sigma_rules() if not wanted or item["id"] in wanted]
+    seen = call.rights.visible("rules:read", found, lambda item: RULES.facts(item["filename"]))
+    return await api.thread_pool(lambda: _listed(call, seen, SHAPE_OF_SIGMA_RULES, "rules"))
 
 
 def _listed(

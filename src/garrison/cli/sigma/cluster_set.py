@@ -30,12 +30,15 @@ def files_of(home: Path, name: str) -> SigmaSetFiles:
     return SigmaSetFiles(folder, name)
 
 
-def require_master(home: Path) -> None:
+def require_master(home: Path, *, is_quiet: bool = False) -> None:
     """Raise `StoreError` on a running node that is not the master, because it would put the former files back."""
     try:
         role = ask(home, ShowRole())
     except NotRunning:
-        print("The node does not run. The change takes effect if it starts as the master.", file=sys.stderr)
+        if not is_quiet:
+            print(
+                "The node does not run. The change takes effect if it starts as the master.", file=sys.stderr
+            )
         return
     if role.type != "master":
         raise StoreError(str(home), f"{role.node} is not the master: see `garrison cluster status`")

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 from garrison.analysis.sigma.model import LAST_ID
+from garrison.cli.rehearsal.job_client import read_period
 from garrison.cli.sigma.cluster_set import undo
 from garrison.ground.errors import GarrisonError
 from garrison.sigma.rule_ids import FIRST_ID
@@ -34,11 +35,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     convert.add_argument("--quiet", action="store_true", help="print only refused rules")
     update = add_command("update", "replace a set of the cluster as a whole, after a rehearsal", "public")
     _add_conversion(update)
-    update.add_argument("--since", default="7d", help="rehearse the events since then (default: %(default)s)")
+    update.add_argument(
+        "--since", type=_time, default="7d", help="rehearse the events since then (default: %(default)s)"
+    )
     guard = update.add_mutually_exclusive_group()
     guard.add_argument(
         "--max-alerts-per-day",
-        type=int,
+        type=_count,
         metavar="N",
         help="change no file if a rule gains alerts and raises more than N on one day",
     )
@@ -76,6 +79,20 @@ def _name(text: str) -> str:
     if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}", text):
         raise argparse.ArgumentTypeError("expected up to 64 letters, digits and _.-, such as my-rules")
     return text
+
+
+def _time(text: str) -> str:
+    try:
+        read_period(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+    return text
+
+
+def _count(text: str) -> int:
+    if not text.isdecimal():
+        raise argparse.ArgumentTypeError("expected a number from 0 on")
+    return int(text)
 
 
 def _rule_id(text: str) -> int:

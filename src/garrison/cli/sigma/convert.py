@@ -15,6 +15,7 @@ from garrison.cli.rehearsal.rehearse import rehearse_files
 from garrison.cli.sigma.cluster_set import change_lines, files_of, require_master
 from garrison.cli.sigma.set_files import SigmaSetFiles, read_rules
 from garrison.cluster.control.client import find_home
+from garrison.config.home import Home
 from garrison.ground.errors import PeerError, RuleError, StoreError
 from garrison.ground.log import printable
 from garrison.sigma.convert import MAX_FILE_BYTES, Conversion, SourceOptions, convert
@@ -30,6 +31,9 @@ def add(options: argparse.Namespace) -> int:
     files = SigmaSetFiles(options.out, options.name)
     if options.check:
         return int(bool(_convert_files(options, files.numbers(options.first_id)).refused))
+    folder = options.out.resolve()
+    if (home := Home(folder.parent.parent)).rules == folder:
+        require_master(home.root, is_quiet=True)
     options.out.mkdir(parents=True, exist_ok=True)
     with files.locked():
         present, faults = read_rules(files.path)
@@ -49,6 +53,8 @@ def update(options: argparse.Namespace) -> int:
     """Replace the set; return 1 if `--strict` or the limit of alerts kept it, and 2 without a complete rehearsal."""
     home = find_home(options.home)
     files = files_of(home, options.name)
+    if not options.check:
+        require_master(home, is_quiet=True)
     with files.locked():
         numbers = files.numbers(options.first_id)
         conversion = _convert_files(options, numbers)
@@ -69,7 +75,7 @@ def update(options: argparse.Namespace) -> int:
                 return _unchanged(2, "the rehearsal is not complete; --no-rehearsal skips it")
         if options.check:
             return _unchanged(0, "--check was given")
-        require_master(home)  # only now, because the master can change during a long rehearsal
+        require_master(home)  # again, because the master can change during a long rehearsal
         files.replace(text, numbers)
     print(f"The set is replaced. To go back: garrison sigma undo --name {options.name}")
     return 0

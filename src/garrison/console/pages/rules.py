@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 from garrison.console.alerts.bars import bars_of
@@ -103,7 +104,7 @@ async def rule(visit: Visit) -> Page:
         raise ApiFault(404, "a rule has a number")
     versions = await _rules(visit, identity)
     if not versions:
-        raise ApiFault(404, f"there is no rule {int(identity)}")
+        return await _sigma_rule(visit, identity)
     item = in_force(versions)
     near = await visit.get(
         "/rules", q=f"details~{item['id']}", select="id,level,description,details", limit=MAX_RULES
@@ -128,6 +129,16 @@ async def rule(visit: Visit) -> Page:
             "fired_query": FormFields(f"rule={item['id']}"),
         },
     )
+
+
+async def _sigma_rule(visit: Visit, identity: str) -> Page:
+    """Show a Sigma rule. Of several copies, the node uses the first one by the name of its set."""
+    found = await visit.get("/x/v1/sigma/rules", rule_ids=identity, sort="filename")
+    if not found["affected_items"]:
+        raise ApiFault(404, f"there is no rule {int(identity)}")
+    item = min(found["affected_items"], key=lambda each: each["status"] != "enabled")
+    logic = json.dumps(item["logic"], indent=2, ensure_ascii=False)
+    return Page("rules/sigma.html", {"rule": item, "logic": logic, "is_own": is_own})
 
 
 async def _rules(visit: Visit, ids: str) -> list[Item]:

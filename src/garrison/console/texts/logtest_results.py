@@ -39,6 +39,8 @@ class LogTestResult:
     groups: tuple[str, ...] = ()
     is_alert: bool = False
     messages: tuple[str, ...] = ()
+    sigma_matches: Items = ()
+    is_sigma_alert: bool = False
     way: Items = ()
     decoders: Items = ()
     decoders_tried: int = 0
@@ -72,6 +74,8 @@ def trial_of(log: str, answer: Mapping[str, Any]) -> LogTestResult:
         groups=tuple(member(output, "rule", "groups") or ()),
         is_alert=bool(answer.get("alert")),
         messages=tuple(text for text in answer.get("messages", ()) if not text.startswith("INFO")),
+        sigma_matches=member(answer, "sigma", "output", "rule", "sigma") or (),
+        is_sigma_alert=bool(member(answer, "sigma", "alert")),
         way=way,
         decoders=explained.get("decoders", ()),
         decoders_tried=explained.get("decoders_tried", 0),
