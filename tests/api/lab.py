@@ -99,6 +99,7 @@ def answer_plainly(node: ApiNode) -> None:
         "ruleset_digest": "x",
         "api_config": {},
         "restart": {},
+        "ingest": {},
         "health": {"nodes": []},
         "add_agent": Refused("taken", 9008),
         "order_response": Refused("not there", 1652),

@@ -100,6 +100,7 @@ BODIES = {
     "kind": "rules",
     "text": "<group/>",
     "logs": ["x"],
+    "events": ["x"],
     "files": {"etc/rules/a.xml": "<group/>"},
     "indicators": ["192.0.2.1"],
 }

@@ -146,6 +146,7 @@ _BODIES = {
     "kind": "rules",
     "text": "<group/>",
     "logs": ["x"],
+    "events": ["x"],
     "files": {"etc/rules/a.xml": "<group/>"},
     "indicators": ["192.0.2.1"],
 }
@@ -305,7 +306,7 @@ async def _attack(node: ApiNode, route: Route, chance: random.Random) -> None:
             )
         reply = await node.raw(route.method, path, query, headers=headers, body=body)
         assert reply.status < 500 or reply.status == 501, (route.method, path, query, body, reply.body)
-        values = json.loads(reply.body) if "json" in reply.content_type else None
+        values = json.loads(reply.body) if "json" in reply.content_type and reply.stream is None else None
         if isinstance(values, dict) and reply.status >= 400:
             assert (
                 {"title", "detail"}

@@ -12,7 +12,7 @@ import pytest
 from tests.node.test_secrets import client
 from tests.node.test_syslog_input import LINE
 from tests.outputs.peers import MailServer
-from tests.support.api.client import first_password
+from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import cluster
 from tests.support.json_lines import read_rows
 from tests.support.ports import free_port
@@ -25,6 +25,18 @@ SECTIONS = """<ossec_config>{mail}
   <syslog_output><server>127.0.0.1</server><port>{syslog}</port><group>sshd</group></syslog_output>
   <indexer><enabled>yes</enabled><hosts><host>http://127.0.0.1:{silent}</host></hosts></indexer>
 </ossec_config>"""
+
+
+def upload_events(api: ApiClient) -> None:
+    """Send one failed login through `POST /events`, and meet each limit of this operation."""
+    line = "Dec 10 06:55:46 gate sshd[1]: Invalid user posted from 192.0.2.7 port 22"
+    data = api.post("/events", json={"events": ["", line, "é" * 40_000]})["data"]
+    assert data["affected_items"] == [line] and data["failed_items"][0]["id"] == ["0", "2"]
+    for wrong in ([], [7], ["x"] * 101):
+        api.post("/events", json={"events": wrong}, expect=400)
+    for _ in range(29):
+        api.post("/events", json={"events": ["x"]})
+    assert api.post("/events", json={"events": ["x"]}, expect=429)["error"] == 6005
 
 
 @pytest.mark.slow
@@ -87,6 +99,10 @@ def test_each_output_works_by_itself(tmp_path: Path) -> None:
             'garrison_output_delivered_total{output="custom-a"} 1'
             in api.client.get(f"{api.url}/metrics", headers={"Authorization": f"Bearer {api.token}"}).text
         )
+
+        upload_events(api)
+        uploaded = nodes.wait(lambda: read_rows(node.home / "seen")[2:])[0]
+        assert (uploaded["location"], uploaded["data"]["srcuser"]) == ("API-Webhook", "posted")
 
         conf.write_text(conf.read_text().replace("<indexer><enabled>yes", "<indexer><enabled>no"))
         assert "outputs" in nodes.ask("m1", "reload")["reloaded"]

@@ -40,6 +40,9 @@ MAX_CONFIGURATION_CHARS = 4 << 20
 MAX_ADDRESSES = 256
 """Addresses in one question. Half of it is too few for large clusters; twice as many double the checks of one call."""
 
+MAX_EVENTS, MAX_EVENT_BYTES = 100, 65535
+"""The limits of `POST /events` in 4.x. Half refuses its clients; twice holds up the agents' events for longer."""
+
 
 class ItemList(Struct, frozen=True):
     """Items in the form of the stock API, and their number before paging."""
@@ -115,6 +118,13 @@ class RunLogTest(Question[Document], frozen=True):
 
     command: str
     parameters: Document
+
+
+@row("ingest", Via.API, WITHIN_S)
+class IngestEvents(Question[Acknowledged], frozen=True):
+    """Hand logs to the node's analysis, all or none. `Refused` 6005 when the caller must try again later."""
+
+    events: Annotated[Sequence[Annotated[str, text_limit(MAX_EVENT_BYTES)]], Meta(max_length=MAX_EVENTS)]
 
 
 class ConfigurationItems(ItemList, frozen=True):

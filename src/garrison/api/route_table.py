@@ -7,6 +7,7 @@ from typing import Any
 
 from garrison.api.agents.lost_views import lost_agents
 from garrison.api.agents.routes import AGENTS, agent_routes, group_routes
+from garrison.api.alerts.ingest_views import ingest_route
 from garrison.api.alerts.routes import alert_routes
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply
@@ -37,6 +38,7 @@ def all_routes() -> tuple[Route, ...]:
     found += agent_routes()
     found += group_routes()
     found += ruleset_routes()
+    found.append(ingest_route())
     found += _own_routes(every)
     have = {(each.method, each.path) for each in found}
     found += [each for each in unbuilt_routes() if (each.method, each.path) not in have]

@@ -25,6 +25,7 @@ from garrison.api.backend.configuration_answers_serve import ConfigurationAnswer
 from garrison.api.backend.dependencies import AnswerDependencies
 from garrison.api.backend.enrollment_answers_serve import EnrollmentAnswers
 from garrison.api.backend.figures_collect import NodeFigures
+from garrison.api.backend.ingest_answers_serve import IngestAnswers, IngestPort
 from garrison.api.backend.node_answers_serve import NodeAnswers
 from garrison.api.backend.statistics_answers_serve import StatisticsAnswers
 from garrison.api.backend.thread_pool_serve import ThreadPool
@@ -68,6 +69,7 @@ delays each restart."""
 class ApiDependencies:
     """The parts of the node that the API needs beyond those that commands have."""
 
+    analysis: IngestPort
     logtest: LogTestServer | None
     status: Callable[[], OwnStatus]
     reload: Callable[[], Awaitable[ReloadOutcome]]
@@ -174,7 +176,7 @@ class ApiPart:
         self._statistics = StatisticsAnswers(shared)
         self.cluster = ApiCluster(parts, deps.journal, self._read_with, deps.logtest)
         topics = NodeAnswers(shared), ConfigurationAnswers(shared), EnrollmentAnswers(shared)
-        parts.dispatcher.add(*topics, self._statistics, self.cluster)
+        parts.dispatcher.add(*topics, IngestAnswers(deps.analysis, clock), self._statistics, self.cluster)
         parts.link.serve(API_CALL, partial(answer_node, parts.dispatcher))
         uname = detect_uname(f"v{version.PROTOCOL}")
         installed_at = min((path.stat().st_mtime for path in (root / "etc").iterdir()), default=0.0)

@@ -7,14 +7,13 @@ from __future__ import annotations
 
 from garrison.api.http import formats
 from garrison.api.http.parameters import Parameter
-from garrison.api.http.routes import Body, Route, route
+from garrison.api.http.routes import Route, route
 
 _TABLE = """
 PUT /agents/upgrade agent:upgrade
 PUT /agents/upgrade_custom agent:upgrade
 GET /agents/upgrade_result agent:upgrade
 GET /agents/{agent_id}/daemons/stats agent:read
-POST /events event:ingest body
 PUT /syscheck syscheck:run
 GET /syscheck/{agent_id} syscheck:read
 DELETE /syscheck/{agent_id} syscheck:clear
@@ -50,16 +49,14 @@ def unbuilt_routes() -> list[Route]:
     return [_route(*line.split()) for line in lines]
 
 
-def _route(method: str, path: str, action: str, *more: str) -> Route:
+def _route(method: str, path: str, action: str) -> Route:
     names = [part[1:-1] for part in path.split("/") if part.startswith("{")]
     declared = [Parameter(name=name, form=_FORMS[name], required=True) for name in names]
-    body = Body(is_any_object=True, required=False) if more else None
     return route(
         f"{method} {path}",
         action,
         "not built yet",
         path=declared,
-        body=body,
         is_experimental=path.startswith("/experimental"),
         allows_any_query=True,
     )

@@ -132,7 +132,7 @@ async def rule(visit: Visit) -> Page:
 
 
 async def _sigma_rule(visit: Visit, identity: str) -> Page:
-    """Show a Sigma rule. Of several copies, the node uses the first one by the name of its set."""
+    """Show a Sigma rule. The node uses the first of several copies, by the name of their sets."""
     found = await visit.get("/x/v1/sigma/rules", rule_ids=identity, sort="filename")
     if not found["affected_items"]:
         raise ApiFault(404, f"there is no rule {int(identity)}")

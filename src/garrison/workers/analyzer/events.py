@@ -163,12 +163,12 @@ class AnalyzerEvents:
         self._send(batch)
         return count
 
-    def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
+    def offer_lines(self, sender: str, lines: Sequence[bytes], queue: str = "2") -> bool:
         """See `EventPipeline`."""
         at, location = self._clock.now().timestamp(), sender.encode()
         self._count_own(len(lines))
         for line in lines:
-            self._send(("2", location, line, at))
+            self._send((queue, location, line, at))
         return self.has_room()
 
     def tell(self, agent: Agent, source: bytes, text: bytes, at: float) -> None:
