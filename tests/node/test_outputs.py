@@ -32,10 +32,13 @@ def upload_events(api: ApiClient) -> None:
     line = "Dec 10 06:55:46 gate sshd[1]: Invalid user posted from 192.0.2.7 port 22"
     data = api.post("/events", json={"events": ["", line, "é" * 40_000]})["data"]
     assert data["affected_items"] == [line] and data["failed_items"][0]["id"] == ["0", "2"]
+    headers = {"Authorization": f"Bearer {api.token}", "Content-Type": "application/json"}
+    half = api.client.post(f"{api.url}/events", content=rb'{"events":["\ud800"]}', headers=headers)
+    assert half.json()["data"]["failed_items"][0]["error"]["code"] == 1012
     for wrong in ([], [7], ["x"] * 101):
         api.post("/events", json={"events": wrong}, expect=400)
     for _ in range(29):
-        api.post("/events", json={"events": ["x"]})
+        api.post("/events", json={"events": ["x\0\n"]})
     assert api.post("/events", json={"events": ["x"]}, expect=429)["error"] == 6005
 
 

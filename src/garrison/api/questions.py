@@ -124,7 +124,7 @@ class RunLogTest(Question[Document], frozen=True):
 class IngestEvents(Question[Acknowledged], frozen=True):
     """Hand logs to the node's analysis, all or none. `Refused` 6005 when the caller must try again later."""
 
-    events: Annotated[Sequence[Annotated[str, text_limit(MAX_EVENT_BYTES)]], Meta(max_length=MAX_EVENTS)]
+    events: Annotated[Sequence[Annotated[str, Meta(max_length=MAX_EVENT_BYTES)]], Meta(max_length=MAX_EVENTS)]
 
 
 class ConfigurationItems(ItemList, frozen=True):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from typing import Any
 
@@ -11,6 +12,8 @@ from garrison.api.http.parameters import BodyMember
 from garrison.api.http.routes import Body, Call, Route, route
 from garrison.api.ports import Api
 from garrison.api.questions import MAX_EVENT_BYTES, MAX_EVENTS, IngestEvents
+
+_SURROGATE = re.compile(r"[\ud800-\udfff]")  # JSON can escape half of a pair, which UTF-8 cannot hold
 
 
 def ingest_route() -> Route:
@@ -30,10 +33,10 @@ async def ingest(call: Call, api: Api) -> dict[str, Any]:
         raise malformed("events: the list is empty")
     taken, failures = [], Failures()
     for position, event in enumerate(call.body["events"]):
-        if 0 < len(event.encode()) <= MAX_EVENT_BYTES:
+        if not _SURROGATE.search(event) and 0 < len(event.encode()) <= MAX_EVENT_BYTES:
             taken.append(event)
         else:
-            failures.add(str(position), 1012, f"an event has 1 to {MAX_EVENT_BYTES} bytes")
+            failures.add(str(position), 1012, f"an event has 1 to {MAX_EVENT_BYTES} bytes of UTF-8")
     if taken:
         await api.cluster.ask(api.cluster.name, IngestEvents(taken))
     return list_result(taken, failures, result_texts("events", "were passed to the analysis"))
