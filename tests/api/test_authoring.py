@@ -119,7 +119,13 @@ def test_a_trial_of_a_draft_needs_the_right_to_upload_it(tmp_path: Path) -> None
             assert [each["event"] for each in logs] == ["one", "two"] and logs[0]["options"] == {
                 "trace": True
             }
-            for wrong in ({"file": "a.txt"}, {"kind": "list"}, {"logs": ["x"] * 101}, {"logs": [7]}):
+            for wrong in (
+                {"file": "a.txt"},
+                {"kind": "list"},
+                {"logs": ["x"] * 101},
+                {"logs": [7]},
+                {"text": "\ud800"},
+            ):
                 await node.call("POST", "/x/v1/logtest/draft", body=draft | wrong, status=400)
             tester = await node.user_with("tester", may("logtest:run"))
             await node.call("POST", "/x/v1/logtest/draft", body=draft, token=tester, status=403)

@@ -258,3 +258,11 @@ def _checked(member: BodyMember, value: Any) -> Any:
                 f"{member.name}: '{value[:60]}' is not of the form '{name}', at most {member.maximum} long"
             )
     return value
+
+
+def file_content(text: str) -> bytes:
+    """The bytes of a file in a JSON body; U+DC80 to U+DCFF stand for single bytes. Error 400 for other surrogates."""
+    try:
+        return text.encode("utf-8", "surrogateescape")
+    except UnicodeEncodeError as error:
+        raise malformed(f"character {error.start + 1} of the file is half of a surrogate pair") from None

@@ -9,7 +9,7 @@ from typing import Any
 from garrison.api.alerts.filter import MOMENT, moment_of
 from garrison.api.http import envelope, formats
 from garrison.api.http.errors import failure
-from garrison.api.http.parameters import BodyMember, Parameter
+from garrison.api.http.parameters import BodyMember, Parameter, file_content
 from garrison.api.http.routes import Body, Call, Route, route
 from garrison.api.ports import Api
 from garrison.ground.errors import Refused, RuleError
@@ -77,10 +77,7 @@ def _rehearsal(call: Call) -> RehearsalTask:
     if not all(text is None or isinstance(text, str) for text in files.values()):
         raise ValueError("files: each path needs the file's text, or null to remove the file")
     task = RehearsalTask(
-        files={
-            path: None if text is None else text.encode("utf-8", "surrogateescape")
-            for path, text in files.items()
-        }
+        files={path: None if text is None else file_content(text) for path, text in files.items()}
     )
     for path in task.files:
         call.rights.demand_somewhere(f"{path.split('/')[1]}:update")

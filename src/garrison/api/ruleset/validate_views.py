@@ -8,6 +8,7 @@ from typing import Any
 from garrison.api.agents.group_views import agent_conf_faults
 from garrison.api.http import envelope
 from garrison.api.http.errors import failure
+from garrison.api.http.parameters import file_content
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.api.ruleset.items import malformed_line
@@ -47,7 +48,7 @@ async def try_draft(call: Call, api: Api) -> dict[str, Any]:
     call.rights.demand("logtest:run")
     call.rights.demand_somewhere(RIGHTS[kind])
     asked = [logtest_parameters(body, log) for log in logs]
-    content = body["text"].encode("utf-8", "surrogateescape")
+    content = file_content(body["text"])
     faults, replies = await api.cluster.try_with(_path(kind, name), content, asked)
     return envelope.data_result(
         {**_fault_list(faults), "trials": [explained_result(logtest_data(each)) for each in replies]}
