@@ -147,6 +147,14 @@ def test_a_hunt_searches_alerts_only_before_the_oldest_event(tmp_path: Path) -> 
     assert [each.at - BEGIN for each in status.result.sightings[0].samples] == [1, 9]
 
 
+def test_a_hunt_finds_a_hash_that_the_log_of_an_old_alert_lacks(tmp_path: Path) -> None:
+    path, digest = write_alerts(tmp_path / "a", BEGIN + 1, log=b"File '/x' added", static={}), "ab" * 16
+    path.write_text(path.read_text().removesuffix("}\n") + f',"syscheck":{{"md5_after":"{digest}"}}}}\n')
+    status = finished(tmp_path, HuntTask(indicators=(digest,)), a=[event(9)])
+    assert isinstance(status.result, HuntResult)
+    assert [each.samples[0].log for each in status.result.sightings] == [f"File '/x' added {digest}"]
+
+
 def test_a_damaged_file_makes_the_result_incomplete(tmp_path: Path, capsys: Capture) -> None:
     remember(tmp_path / "a", hourly([1, 50]))
     seal_all(tmp_path / "a")

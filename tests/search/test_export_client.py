@@ -42,7 +42,7 @@ def test_each_format_has_every_readable_record_once(tmp_path: Path) -> None:
     write_alerts(tmp_path, NOON, log=b'=cmd|"a",\n\xff', rule_id=9)
     write_alerts(tmp_path, *(NOON + second for second in range(1, 13)), log=b"x" * 60_000)
     seal_all(tmp_path)
-    write_alerts(tmp_path, NOON + 13)
+    write_alerts(tmp_path, NOON + 13, log=b' =1;+2\n@3;"=4 a-b=c')
     write_alerts(tmp_path, NOON + 14, agent=7)
 
     async def work(port: OneHistory) -> None:
@@ -62,6 +62,7 @@ def test_each_format_has_every_readable_record_once(tmp_path: Path) -> None:
         ):
             assert [(each["node"], int(each["timestamp"][17:19])) for each in rows] == expected
         assert rows[0]["event.original"] == '\'=cmd|"a",\n\ufffd' and rows[0]["rule.groups"] == "syslog,sshd"
+        assert rows[13]["event.original"] == "' =1;'+2\n'@3;'\"=4 a-b=c"
         (tmp_path / "all.parquet").write_bytes(await content("parquet"))
         with duckdb.connect() as duck:
             assert (

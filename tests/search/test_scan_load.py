@@ -73,6 +73,13 @@ def test_counts(logs: Path, kind: Kind) -> None:
     assert (reply.low, reply.high, [each.count for each in reply.agents]) == ((2, 2), (1, 1), [4, 2])
 
 
+def test_events_are_selected_and_counted_by_the_columns_of_their_arrival(logs: Path) -> None:
+    first = wanted(kind="events", where=Clause(field="event.sequence", op="<", value="2"))
+    reply: Any = search(logs, CountValues(filter=first, by=("event.queue", "event.origin")))
+    origin = alert(NOON, agent=1).event.location.decode()
+    assert [(each.values, each.count) for each in reply.groups] == [(("1", origin), 1)]
+
+
 def test_the_time_limit_interrupts_a_statement(logs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     statements = iter(
         [search_statement(wanted(), 9), Statement("SELECT sum(range), NULL FROM range(20000000000)")]

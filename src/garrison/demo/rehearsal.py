@@ -29,8 +29,8 @@ def rehearse(stage: DemoStage, garrison: Sequence[str], home: Path, sent: Sequen
     limit = "--max-alerts-per-day", str(LIMIT)
     stage.run(*garrison, "rehearse", "--home", home, "--rules", path, *limit, "--samples", "0", expect=1)
     jobs = (*garrison, "jobs", "--json", "--home", str(home))
-    newest = json.loads(stage.run(*jobs, show=False))[0]["id"]
-    rules = json.loads(stage.run(*jobs, newest, show=False, expect=1))["result"]["rules"]
+    own = next(job["id"] for job in json.loads(stage.run(*jobs, show=False)) if path.name in job["about"])
+    rules = json.loads(stage.run(*jobs, own, show=False, expect=1))["result"]["rules"]
     found = sum(sum(each["after"]) for each in rules if each["rule"]["id"] == RULE_ID)
     expected = sum(bool(_SAME_BY_HAND.search(line)) for line in sent)
     if found != expected:

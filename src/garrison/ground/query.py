@@ -24,6 +24,9 @@ MAX_CLAUSES = 128
 MAX_DEPTH = 16
 """Half of it refuses more nested queries; twice as deep uses twice the stack."""
 
+MAX_FIELD_CHARS = 256
+"""Half of it refuses deeply nested fields of JSON logs; twice as many find no further real field."""
+
 
 class QueryError(GarrisonError):
     """The text is no valid query."""
@@ -32,7 +35,7 @@ class QueryError(GarrisonError):
 class Clause(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, tag="clause"):
     """`field op value`. `op` is =, !=, <, > or ~ (contains)."""
 
-    field: Annotated[str, Meta(pattern=r"^[A-Za-z0-9_]+(?:[.\-][A-Za-z0-9_]+)*\Z", max_length=256)]
+    field: Annotated[str, Meta(pattern=r"^[A-Za-z0-9_]+(?:[.\-][A-Za-z0-9_]+)*\Z", max_length=MAX_FIELD_CHARS)]
     op: Annotated[str, Meta(pattern=r"^(?:=|!=|<|>|~)\Z")]
     value: Annotated[str, Meta(max_length=MAX_CHARS)]
 
@@ -121,6 +124,8 @@ class _QueryParser:
             raise self._error("a field and one of = != < > ~")
         if field is None or field.end() != op.start():
             raise self._error("a field and one of = != < > ~")
+        if len(field.group()) > MAX_FIELD_CHARS:
+            raise self._error(f"a field of at most {MAX_FIELD_CHARS} characters")
         self._position = op.end()
         return Clause(field=field.group(), op=op.group(), value=self._value())
 

@@ -52,7 +52,7 @@ async def run_child(module: str, *arguments: object, given: bytes = b"") -> list
             process.kill()
             await process.wait()
     faults = [printable(line, 250) for line in output.decode("utf-8", "replace").splitlines()]
-    return [*faults, f"the process {exit_text(process.returncode)}"] if process.returncode else faults
+    return [*faults, f"the process failed: {exit_text(process.returncode)}"] if process.returncode else faults
 
 
 class HistoryKeeper:

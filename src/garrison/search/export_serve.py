@@ -11,6 +11,7 @@ import codecs
 import csv
 import io
 import os
+import re
 import shutil
 import sys
 from collections.abc import Iterator
@@ -26,7 +27,8 @@ MAX_FREE_SHARE = 0.25
 """The share of the free disk space for the parts; the whole file needs as much again. Half refuses smaller exports; twice
 may leave no room for alerts."""
 _CSV_COLUMNS = ("node", *COPIED, *CHOSEN, "related.hash", "event.original")
-_FORMULA_MARKS = ("=", "+", "-", "@", "\t", "\r", "\n")
+_FORMULA_START = re.compile(r'(?<![^;\t\r\n])(?=[ "]*[=+\-@])|\A(?=[\t\r\n])')
+"""A spreadsheet may trim blanks. In many countries it splits at semicolons, and then a cell can begin inside a text."""
 
 
 def _read() -> bytes:
@@ -44,7 +46,7 @@ def _loaded(engine: HistoryEngine) -> Iterator[str]:
 def _cell(value: object) -> object:
     """Return a value for CSV. A spreadsheet must not run the text of a log as a formula."""
     text = ",".join(map(str, value)) if isinstance(value, list) else value
-    return f"'{text}" if isinstance(text, str) and text.startswith(_FORMULA_MARKS) else text
+    return _FORMULA_START.sub("'", text) if isinstance(text, str) else text
 
 
 def _as_csv(engine: HistoryEngine, select: str) -> Iterator[bytes]:

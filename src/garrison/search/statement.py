@@ -23,10 +23,11 @@ MAX_VALUE_LENGTH = 160
 MAX_GROUPS = 100_000
 """Different values that one node counts. Half makes counts inexact sooner; twice takes more memory."""
 
-_COLUMNS = {name: name for name in (*COPIED, *CHOSEN, *RELATED, "related.hash", "event.original")} | {
+_COLUMNS = {name: name for name in (*COPIED, *CHOSEN, *RELATED, "related.hash", "event.original", "event.sequence")} | {
     "full_log": "event.original",
     **{each.member: name for name, each in COPIED.items()},
 }
+_EVENT_COLUMNS = _COLUMNS | {name: name for name in ("event.queue", "event.origin")}
 _LISTS = {*RELATED, "related.hash", *(name for name, each in COPIED.items() if each.type == TEXTS)}
 _FIRST_MEMBERS = {members[0]: name for name, members in CHOSEN.items()}
 _TEXTS = """CASE json_type({0}, ?) WHEN 'ARRAY' THEN json_extract_string({0}, ?) WHEN 'OBJECT' THEN []
@@ -196,7 +197,7 @@ def _condition(condition: Condition, kind: Kind) -> Statement:
 
 def _value_of(field: str, kind: Kind) -> tuple[Statement, bool]:
     """Return the text of a column or of any member, and whether it is a list of texts."""
-    if column := _COLUMNS.get(field):
+    if column := (_EVENT_COLUMNS if kind == "events" else _COLUMNS).get(field):
         return (
             (Statement(f'"{column}"'), True)
             if column in _LISTS

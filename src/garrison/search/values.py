@@ -24,6 +24,8 @@ def texts_of(alert: Any, field: str) -> list[str]:
     if field == "related.hash":
         texts = " ".join(text for member in HASHES for text in _texts_at(alert, member))
         return re.findall("[0-9a-f]{32,128}", texts.lower())
+    if field == "event.sequence":
+        return [text.partition(".")[2] for text in _texts_at(alert, "id")]
     if field in COPIED:
         return _texts_at(alert, COPIED[field].member) or (["000"] if field == "agent.id" else [])
     return _texts_at(alert, "full_log" if field == "event.original" else field)

@@ -10,7 +10,7 @@ from garrison.api.http.errors import failure
 from garrison.api.http.parameters import Parameter, Values
 from garrison.ground.query import Condition
 from garrison.history.segments import Kind
-from garrison.search.messages import FIELD, MAX_FIELDS, AlertFilter
+from garrison.search.messages import FIELD, MAX_DEPTH, MAX_FIELDS, AlertFilter, is_deeper
 
 MOMENT = formats.form("moment", r"[0-9]{1,9}[smhdw]?|[0-9]{4}-[0-9]{2}-[0-9]{2}[0-9T:.+\-Z ]*", 40)
 TEXT = formats.form("text", r"[^\x00]+", 1024)
@@ -51,7 +51,7 @@ def filter_of(
     since = moment_of(values.get("since", ""), "since", at)
     until = moment_of(values.get("until", ""), "until", at)
     if until < since:
-        raise failure(1307, "since: it is later than 'until'")
+        raise failure(1307, f"since: it is later than 'until'; its default is {LAST_DAY} before now")
     return AlertFilter(
         since=since,
         until=until,
@@ -97,4 +97,7 @@ def moment_of(text: str, name: str, at: datetime) -> float:
 
 def condition_of(text: str) -> Condition | None:
     """The conditions of a query with parentheses; it may name any member of an alert."""
-    return query.parse(text, is_database=True) if text else None
+    condition = query.parse(text, is_database=True) if text else None
+    if is_deeper(condition, MAX_DEPTH):
+        raise failure(1407, f"the query has more than {MAX_DEPTH} levels of conditions")
+    return condition

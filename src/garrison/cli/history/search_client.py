@@ -9,8 +9,10 @@ import sys
 from contextlib import aclosing
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import Any
 
 from garrison.api.alerts.filter import FIELDS, FILTERS, TIMES, filter_of
+from garrison.api.http.parameters import Parameter
 from garrison.cli.cluster.tables import table
 from garrison.cluster.control.client import add_home_option, ask, find_home
 from garrison.ground.errors import FabricError, GarrisonError, Refused
@@ -84,7 +86,10 @@ def run(options: argparse.Namespace) -> int:
     except BrokenPipeError:  # the reader, such as `head`, has enough
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 0
-    except (GarrisonError, OSError, UnicodeEncodeError) as error:
+    except UnicodeEncodeError:
+        print("ERROR: the search texts and the terminal must use UTF-8", file=sys.stderr)
+        return 2
+    except (GarrisonError, OSError) as error:
         print(f"ERROR: {printable(str(error), None)}", file=sys.stderr)
         return 2
     for fault in faults:
@@ -92,9 +97,16 @@ def run(options: argparse.Namespace) -> int:
     return 1 if faults else 0
 
 
+def _option_value(option: Parameter, text: str) -> Any:
+    try:
+        return option.value(text)
+    except GarrisonError as error:
+        raise Refused(f"{error} ({option.about})") from error
+
+
 async def _search(options: argparse.Namespace) -> list[str]:
     values = {each.name: each.default for each in (*TIMES, *FILTERS)} | {"text": options.words or ""}
-    values |= {each.name: each.value(text) for each, text in options.filters or ()}
+    values |= {each.name: _option_value(each, text) for each, text in options.filters or ()}
     wanted = filter_of(values, None, datetime.now(UTC), "events" if options.events else "alerts")
     if not 1 <= options.limit <= MAX_LINES:
         raise Refused(f"--limit: write a number from 1 to {MAX_LINES}, or use --export for all matches")
