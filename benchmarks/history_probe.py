@@ -23,7 +23,7 @@ def _forked(messages: Any, logs: Path, request: Any, head_bytes: int) -> dict[st
 
     mine, theirs = socket.socketpair()
     if not (child := os.fork()):
-        time.monotonic = time.process_time  # a busy machine must not end the search
+        time.monotonic = lambda: 0.0  # no time limit: at full size the former search takes minutes
         os.nice = lambda _: 0
         engine_serve.serve(theirs, logs)
         os._exit(0)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import random
-import resource
 import sys
 import time
 from collections import Counter
@@ -107,7 +106,8 @@ def main(logs: str, reference: str, since: str, until: str) -> None:
     found = {
         "form": build_form(),
         "rehearsal": run_job(RehearsalTask(files={"etc/rules/new.xml": RULE}), *given, b'"after":[109000]'),
-        "mb": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // 1024,
+        # `ru_maxrss` would include the peak of the parent, which made the data.
+        "mb": int(Path("/proc/self/status").read_text().partition("VmHWM:")[2].split()[0]) // 1024,
         "stages": stages(*given),
         "hunt": run_job(HuntTask(indicators=(ADDRESS, *hashes, *addresses)), *given, ADDRESS.encode()),
         "quiet": run_job(QuietTask(), *given, b"/var/log/syslog"),

@@ -71,6 +71,10 @@ def test_counts(logs: Path, kind: Kind) -> None:
     assert len(counts) == 4 and (counts["sshd", "7"], counts["syslog", ""]) == ((2, 10_000), (4, 11_000))
     reply = search(logs, CountAlerts(filter=wanted(NOON, NOON + 20, kind=kind), step_s=10, buckets=2))
     assert (reply.low, reply.high, [each.count for each in reply.agents]) == ((2, 2), (1, 1), [4, 2])
+    reply = search(
+        logs, CountAlerts(filter=wanted(NOON, NOON + 20, kind=kind, text="from 10."), step_s=10, buckets=2)
+    )
+    assert (reply.low, reply.medium, reply.high) == ((1, 1), (0, 0), (1, 1))
 
 
 def test_events_are_selected_and_counted_by_the_columns_of_their_arrival(logs: Path) -> None:

@@ -55,4 +55,6 @@ def run(arguments: argparse.Namespace) -> int:
         print(f"Everything runs on. Console: {console}")
         print(f"Look around with {folder}/master/bin/cluster_control -l; end it with:")
         print(f"  for each in {folder}/*/bin/garrison-control; do $each stop; done")
+        if (pid_file := folder / "balancer/nginx.pid").exists():
+            print(f"  kill $(cat {pid_file})")
     return 0 if verdict == "PASSED" else 1

@@ -35,7 +35,9 @@ class QueryError(GarrisonError):
 class Clause(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, tag="clause"):
     """`field op value`. `op` is =, !=, <, > or ~ (contains)."""
 
-    field: Annotated[str, Meta(pattern=r"^[A-Za-z0-9_]+(?:[.\-][A-Za-z0-9_]+)*\Z", max_length=MAX_FIELD_CHARS)]
+    field: Annotated[
+        str, Meta(pattern=r"^[A-Za-z0-9_]+(?:[.\-][A-Za-z0-9_]+)*\Z", max_length=MAX_FIELD_CHARS)
+    ]
     op: Annotated[str, Meta(pattern=r"^(?:=|!=|<|>|~)\Z")]
     value: Annotated[str, Meta(max_length=MAX_CHARS)]
 

@@ -50,8 +50,12 @@ PROGRESS_EVERY_S = 0.25
 
 _ALERTS = """
 SELECT "agent.id", format('[{}] ({}) {}', "agent.id", coalesce("agent.name", ''), coalesce("log.file.path", '')),
-    concat_ws(' ', log, list_string_agg(list_filter(decoded, lambda x: NOT contains(lower(log), lower(x))))), at_ms / 1000
-FROM (SELECT *, coalesce("event.original", record) AS log, list_concat("related.ip", "related.hash") AS decoded FROM records)
+    concat_ws(' ', log, list_string_agg(list_filter(decoded, lambda x: NOT contains(lower(log), lower(x))))),
+    at_ms / 1000
+FROM (
+    SELECT *, coalesce("event.original", record) AS log, list_concat("related.ip", "related.hash") AS decoded
+    FROM records
+)
 """
 """Decoded addresses and hashes follow a log that lacks them, as the log of an added file lacks its hashes."""
 

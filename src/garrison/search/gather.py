@@ -5,6 +5,7 @@ A result changes only after all statements of a part have ended, so that an inte
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -34,6 +35,9 @@ from garrison.search.statement import (
     search_statement,
     values_statement,
 )
+
+BAND_LEVELS = (7, 12)
+"""The lowest levels of medium and of high alerts."""
 
 Run = Callable[[HistoryPart, str, Sequence[Any]], Sequence[Sequence[Any]]]
 """Returns the rows of a statement over one part."""
@@ -93,11 +97,11 @@ class CountResult:
         self._agent_names: dict[str, str] = {}
 
     def take(self, part: HistoryPart, run: Run) -> None:
-        """Add one part. Each row counts a bar, a rule or an agent."""
+        """Add one part. Each row counts one level of a bar, a rule or an agent."""
         for bar, rule, agent, count, level, description, name in run(part, *self._statement):
             if bar is not None:
-                spans = self._bands[bar % 3]
-                spans[min(bar // 3, len(spans) - 1)] += count
+                spans = self._bands[bisect_right(BAND_LEVELS, level or 0)]
+                spans[min(bar, len(spans) - 1)] += count
             elif rule is not None:
                 self._rules[rule] += count
                 self._rule_words.setdefault(rule, (level or 0, (description or "")[:MAX_VALUE_LENGTH]))

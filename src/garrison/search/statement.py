@@ -23,7 +23,9 @@ MAX_VALUE_LENGTH = 160
 MAX_GROUPS = 100_000
 """Different values that one node counts. Half makes counts inexact sooner; twice takes more memory."""
 
-_COLUMNS = {name: name for name in (*COPIED, *CHOSEN, *RELATED, "related.hash", "event.original", "event.sequence")} | {
+_COLUMNS = {
+    name: name for name in (*COPIED, *CHOSEN, *RELATED, "related.hash", "event.original", "event.sequence")
+} | {
     "full_log": "event.original",
     **{each.member: name for name, each in COPIED.items()},
 }
@@ -89,15 +91,16 @@ def count_statement(request: CountAlerts) -> Statement:
     """Return a statement for the rows of `gather.CountResult`: by time span and level, by rule, and by agent."""
     wanted = request.filter
     values = round(wanted.since * 1000) * 1000, max(1, round(request.step_s * 1000)) * 1000
-    band = """CASE WHEN "rule.level" >= 12 THEN 2 WHEN "rule.level" >= 7 THEN 1 ELSE 0 END"""
-    bar = f'(epoch_us("@timestamp") - ?) // ? * 3 + {band}'
+    bar = '(epoch_us("@timestamp") - ?) // ?'
     rule, agent = 'first("rule.level"), first("rule.description")', 'first("agent.name")'
     if wanted.text or wanted.address or wanted.user or wanted.where:
         head = f'{bar} AS bar, "rule.id", "agent.id", count(*), {rule}, {agent}'
-        return _selected(head, values, wanted, 'GROUP BY GROUPING SETS (bar, "rule.id", "agent.id")')
+        return _selected(
+            head, values, wanted, 'GROUP BY GROUPING SETS ((bar, "rule.level"), "rule.id", "agent.id")'
+        )
     # With a cheap filter, three narrow scans take half the time of one with three groupings.
     scans = [
-        _selected(f"{bar}, NULL, NULL, count(*), NULL, NULL, NULL", values, wanted, "GROUP BY 1"),
+        _selected(f'{bar}, NULL, NULL, count(*), "rule.level", NULL, NULL', values, wanted, "GROUP BY 1, 5"),
         _selected(f'NULL, "rule.id", NULL, count(*), {rule}, NULL', (), wanted, "GROUP BY 2"),
         _selected(f'NULL, NULL, "agent.id", count(*), NULL, NULL, {agent}', (), wanted, "GROUP BY 3"),
     ]
