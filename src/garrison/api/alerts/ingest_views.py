@@ -7,7 +7,6 @@ import sys
 from typing import Any
 
 from garrison.api.http.envelope import Failures, list_result, result_texts
-from garrison.api.http.errors import malformed
 from garrison.api.http.parameters import BodyMember
 from garrison.api.http.routes import Body, Call, Route, route
 from garrison.api.ports import Api
@@ -19,7 +18,7 @@ _SURROGATE = re.compile(r"[\ud800-\udfff]")  # JSON can escape half of a pair, w
 def ingest_route() -> Route:
     """The operation. Its body allows texts of any length, because a long event fails alone."""
     events = BodyMember(
-        name="events", kind="strings", required=True, max_items=MAX_EVENTS, maximum=sys.maxsize
+        name="events", kind="strings", required=True, min_items=1, max_items=MAX_EVENTS, maximum=sys.maxsize
     )
     return route(
         "POST /events", "event:ingest", "send logs to the analysis", ingest, body=Body(members=(events,))
@@ -29,8 +28,6 @@ def ingest_route() -> Route:
 async def ingest(call: Call, api: Api) -> dict[str, Any]:
     """The events that the analysis took. A failed item names the event's position, counted from 0."""
     call.rights.demand("event:ingest")
-    if not call.body["events"]:
-        raise malformed("events: the list is empty")
     taken, failures = [], Failures()
     for position, event in enumerate(call.body["events"]):
         if not _SURROGATE.search(event) and 0 < len(event.encode()) <= MAX_EVENT_BYTES:

@@ -124,6 +124,7 @@ def _member(member: BodyMember) -> Tree:
             return {
                 "type": "array",
                 "items": _member(replace(member, kind="string")),
+                "minItems": member.min_items,
                 "maxItems": member.max_items,
             }
         case "object" if member.members:

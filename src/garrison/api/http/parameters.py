@@ -209,6 +209,7 @@ class BodyMember:
     required: bool = False
     minimum: int = 0
     maximum: int = 65536
+    min_items: int = 0
     max_items: int = 1000
     choices: tuple[str, ...] = ()
     documented: ValueFormat | None = None
@@ -241,6 +242,8 @@ def _checked(member: BodyMember, value: Any) -> Any:
     if not is_right:
         raise malformed(f"the member '{member.name}' of the body must be of type {member.kind}")
     if kind is list:
+        if len(value) < member.min_items:
+            raise malformed(f"{member.name}: {len(value)} are fewer than {member.min_items}")
         if len(value) > member.max_items:
             raise malformed(f"{member.name}: {len(value)} are more than {member.max_items}")
         one = replace(member, kind="string")
