@@ -259,8 +259,10 @@ class Console:
 
     def _page(self, context: RequestContext, page: Page) -> Response:
         request, session = context.request, context.session
-        messages = list(session.messages) if session is not None else []
-        if session is not None:
+        messages = []
+        # A script shows only a part of its answer, so the messages wait for a whole page.
+        if session is not None and "hx-request" not in request.headers:
+            messages = list(session.messages)
             session.messages.clear()
         values = {
             "session": session,

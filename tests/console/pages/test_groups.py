@@ -192,3 +192,12 @@ async def test_how_many_are_in_step_is_a_region_of_its_own(tmp_path: Path) -> No
         assert "<html" not in page and len(api.calls) == 1
         counts = re.findall(r"<b>(\d+)</b>", page)
         assert counts == ["3", "1", "0"] and 'data-refresh="3"' in page
+
+
+@played
+async def test_a_request_in_the_background_leaves_the_message_for_the_next_page(tmp_path: Path) -> None:
+    async with groups(tmp_path) as (lab, _):
+        await send(lab, "/groups/blue", await lab.get("/groups/blue"), "<agent_config></agent_config>")
+        await lab.ask("GET", "/groups", headers={"hx-request": "true"})
+        assert 'role="status">Saved' in await lab.get("/groups/blue")
+        assert 'role="status">Saved' not in await lab.get("/groups/blue")

@@ -24,7 +24,8 @@
         const body = new URLSearchParams(new FormData(form));
         body.set("only", "answers");
         if (!isAsked) body.delete("logs");
-        const answer = await fetch(runs[0].formAction, { method: "POST", body, signal });
+        const headers = { "HX-Request": "true" }; // marks a request in the background, as htmx does
+        const answer = await fetch(runs[0].formAction, { method: "POST", headers, body, signal });
         const page = new DOMParser().parseFromString(await answer.text(), "text/html");
         away.hidden = take(page);
       } catch (error) {
