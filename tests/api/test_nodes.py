@@ -77,6 +77,8 @@ def test_one_node_of_many(tmp_path: Path) -> None:
         logs = await node.call("GET", "/cluster/node02/logs", {"LEVEL": "ERROR", "limit": "5"})
         assert logs["data"]["total_affected_items"] == 7 and node.cluster.asked[-1][2]["level"] == "error"
         await node.call("GET", "/manager/logs", {"limit": "501"}, status=400)
+        await node.call("GET", "/manager/logs", {"offset": str(10**30)})
+        assert node.cluster.asked[-1][2]["offset"] == 10**30
         old = await node.raw(
             "GET", "/manager/stats/remoted", headers={"authorization": f"Bearer {node.token}"}
         )

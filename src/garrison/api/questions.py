@@ -93,7 +93,7 @@ class ReadLog(Question[ItemList], frozen=True):
 
     tag: str | None = None
     level: str | None = None
-    offset: Count = 0
+    offset: Annotated[int, Meta(ge=0)] = 0  # the API allows more than 64 bits
     limit: Count = DEFAULT_LIMIT
     sort: str = ""
     search: str = ""

@@ -13,7 +13,7 @@ from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply
 from garrison.api.http.openapi import description
 from garrison.api.http.parameters import BodyMember, listing
-from garrison.api.http.routes import Body, Call, Handler, Route, route
+from garrison.api.http.routes import JSON, Body, Call, Handler, Route, route
 from garrison.api.http.unbuilt_routes import unbuilt_routes
 from garrison.api.nodes import node_views
 from garrison.api.nodes.cluster_routes import cluster_routes
@@ -48,7 +48,9 @@ def all_routes() -> tuple[Route, ...]:
 def _own_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
     """The operations that 4.x does not have."""
     return [
-        route("GET /x/v1/openapi.json", "", "this description", _describer(all_routes)),
+        route(
+            "GET /x/v1/openapi.json", "", "this description", _describer(all_routes), content_types=(JSON,)
+        ),
         *alert_routes(),
         *_monitoring_routes(),
         *_account_routes(),

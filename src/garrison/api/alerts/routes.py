@@ -52,6 +52,7 @@ def alert_routes() -> list[Route]:
                 about.format(kind),
                 partial(view, kind),
                 query=[*TIMES, *FILTERS, *more, WAIT],
+                content_types=tuple(FORMATS.values()) if view is views.export else (),
                 has_time_limit=False,
             )
             for kind in KINDS
@@ -63,6 +64,7 @@ def alert_routes() -> list[Route]:
             "alerts as they are written, as server-sent events",
             alert_events.stream,
             query=FILTERS,
+            content_types=(alert_events.EVENTS,),
             has_time_limit=False,
         ),
     ]

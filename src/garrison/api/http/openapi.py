@@ -11,7 +11,7 @@ from typing import Any
 
 from garrison.api.http.codes import TITLES
 from garrison.api.http.parameters import BodyMember, Parameter
-from garrison.api.http.routes import JSON, Body, Route
+from garrison.api.http.routes import JSON, XML, Body, Route
 from garrison.ground import version
 
 Tree = dict[str, Any]
@@ -159,7 +159,9 @@ def _responses(route: Route) -> Tree:
         if status < 300:
             content = {"application/json": {"schema": {"$ref": "#/components/schemas/Result"}}}
             if any(each.name == "raw" for each in route.query):
-                content["text/plain"] = {"schema": {"type": "string"}}
+                content["text/plain"] = content[XML] = {"schema": {"type": "string"}}
+            if route.content_types:
+                content = {each.partition(";")[0]: {} for each in route.content_types}
             if route.is_metrics:
                 content = {"text/plain": {"schema": {"type": "string"}}}
             found[str(status)] = {"description": "done", "content": content}

@@ -74,6 +74,9 @@ class Route:
     query: tuple[Parameter, ...] = ()
     body: Body | None = None
     status: int = 200
+    content_types: tuple[str, ...] = ()
+    """The content types of an answer without the usual JSON envelope."""
+
     is_deprecated: bool = False
     is_experimental: bool = False
     is_metrics: bool = False
