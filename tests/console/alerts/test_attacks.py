@@ -46,6 +46,8 @@ async def test_an_attack_stands_above_a_cluster_that_works(tmp_path: Path) -> No
         places = [page.index(text) for text in ("rule 5720", "rule 5902", "cluster problems")]
         assert places == sorted(places) and page.count("rule 5720") == 1
         assert "The alerts of these nodes are missing" in page
+        levels["7"].append(alert(8, "5902"))
+        assert "newest of 2" in await lab.get("/"), "the text names the address of one alert only"
         api.answers["GET /x/v1/alerts"] = listed()
         assert "No alert of level 12 or higher." in await lab.get("/")
         part = await lab.get("/?only=cluster")
