@@ -52,3 +52,9 @@ def test_wrong_input_ends_with_status_2(
     Path("list.txt").write_text("10.0.0.1\r\nnonsense\r\n", "utf-16")
     assert main([*words.split(), "--home", "."]) == 2
     assert error in capsys.readouterr().err
+
+
+def test_a_wrong_job_id_is_named(capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit, match="2"):
+        main(["jobs", "zz"])
+    assert "'zz' is not the id of a job" in capsys.readouterr().err

@@ -5,19 +5,24 @@ from __future__ import annotations
 import argparse
 import sys
 
+import msgspec
+
 from garrison.cli.cluster.tables import table
 from garrison.cli.rehearsal.job_client import NO_ANSWER, add_samples_option, follow, print_status
 from garrison.cli.time_text import utc_text
 from garrison.cluster.control.client import add_home_option, ask, find_home, print_json
 from garrison.ground.errors import GarrisonError
+from garrison.rehearsal.orders import JobId
 from garrison.rehearsal.questions import ListJobs
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options of `garrison jobs`."""
     one = parser.add_mutually_exclusive_group()
-    one.add_argument("job", nargs="?", metavar="JOB", help="wait for this job and print its report")
-    one.add_argument("--stop", metavar="JOB", help="stop this job and print its report so far")
+    one.add_argument(
+        "job", nargs="?", type=_job_id, metavar="JOB", help="wait for this job and print its report"
+    )
+    one.add_argument("--stop", type=_job_id, metavar="JOB", help="stop this job and print its report so far")
     parser.add_argument("--json", action="store_true", help="print JSON")
     add_samples_option(parser)
     add_home_option(parser)
@@ -40,3 +45,13 @@ def run(options: argparse.Namespace) -> int:
         rows = ([each.id, each.kind, utc_text(each.started_at), each.started_by, each.about] for each in jobs)
         print(table(["job", "kind", "started", "by", "about"], rows))
     return 0
+
+
+def _job_id(text: str) -> str:
+    try:
+        msgspec.convert(text, JobId)
+    except msgspec.ValidationError as error:
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not the id of a job; 'garrison jobs' lists them"
+        ) from error
+    return text
