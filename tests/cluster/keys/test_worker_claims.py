@@ -199,3 +199,16 @@ async def test_after_its_revocation_nothing_that_it_said_counts() -> None:
             await lab.say("w1", claim("w1", 2))
         lab.connect("001", "m2", "s1")
         await lab.agreed("001", "m2")
+
+
+@played
+async def test_a_report_that_overtakes_the_revocation_is_void_too() -> None:
+    async with cluster() as lab:
+        bucket = await lab.links["m1"].bucket("status")
+        seen = await bucket.create("001", encode_status(claim("w1", 1)))
+        last = await bucket.update("001", encode_status(claim("w1", 2)), seen)
+        await lab.agreed("001", "w1")
+        assert lab.boards["m1"].revisions["001"] == last
+        lab.boards["m1"].revisions["001"] = seen  # the last report has not reached this node yet
+        await lab.boards["m1"].marks.void("w1")
+        await lab.agreed("001", "w1", "disconnected")

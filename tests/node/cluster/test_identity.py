@@ -83,7 +83,7 @@ def test_a_worker_without_the_key(tmp_path: Path) -> None:
         asyncio.run(moves_between(nodes, agent))
         revoked = nodes.garrison("m1", "cluster", "revoke", "w1")
         assert revoked.returncode == 0 and "is disconnected" in revoked.stdout
-        assert place_of(nodes, identity) == ("w1", "disconnected"), "what it said of its agents is void"
+        nodes.wait(lambda: place_of(nodes, identity) == ("w1", "disconnected"), what="its reports are void")
         told = "garrison cluster issue w1 --replace"
         nodes.wait(
             lambda: told in str(nodes.ask("w1", "status")["problems"]), what="it is cut off, and says so"

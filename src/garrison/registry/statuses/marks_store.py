@@ -17,6 +17,7 @@ from garrison.ground.errors import FabricError, WrongRevision
 from garrison.registry.statuses import model as statuses
 from garrison.registry.statuses.claims import MAX_HONEST_EPOCH, voided
 from garrison.registry.statuses.model import AgentStatus
+from garrison.registry.statuses.sync import MAX_TRIES
 
 if TYPE_CHECKING:
     from garrison.registry.statuses.store import AgentStatusTable
@@ -110,7 +111,17 @@ class StatusMarks:
             )
 
     async def _void(self, bucket: Bucket, status: AgentStatus) -> None:
-        after = voided(status, statuses.RESET_BY_MANAGER, self._clock.now().timestamp())
-        revision = self._table.revisions.get(status.id, 0)
-        with suppress(WrongRevision):  # another node has the agent by now
-            await bucket.update(status.id, statuses.encode_status(after), revision)
+        """Reads the status again after a conflict, because the node's last reports may overtake its revocation."""
+        node, revision = status.node, self._table.revisions.get(status.id, 0)
+        for _ in range(MAX_TRIES):
+            after = voided(status, statuses.RESET_BY_MANAGER, self._clock.now().timestamp())
+            with suppress(WrongRevision):
+                await bucket.update(status.id, statuses.encode_status(after), revision)
+                return
+            entry = await bucket.get(status.id)
+            if entry is None:
+                return
+            status, revision = statuses.decode_report(entry.value)[0], entry.revision
+            if status.node != node:
+                return
+        log.warning("The status of agent '%s' keeps changing, and still names the revoked node.", status.id)
