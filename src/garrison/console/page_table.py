@@ -8,20 +8,13 @@ from garrison.console.pages import (
     agent,
     agents,
     alerts,
-    drift,
     enrollment,
-    failover,
     groups,
-    jobs,
-    journal,
-    logtest,
     lost_agents,
-    nodes,
-    overview,
-    rule_files,
-    rules,
     versions,
 )
+from garrison.console.pages.cluster import drift, failover, journal, nodes, overview
+from garrison.console.pages.ruleset import jobs, logtest, rule_files, rules
 
 
 def all_page_routes() -> tuple[PageRoute, ...]:

@@ -12,7 +12,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 from garrison.console.page import Outcome, Page, PageRoute, Redirect, page_route
-from garrison.console.pages import logtest
+from garrison.console.pages.ruleset import logtest
 from garrison.console.ports import ApiFault
 from garrison.console.session import message
 from garrison.console.texts.differences import differences

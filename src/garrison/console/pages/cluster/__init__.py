@@ -1,0 +1,1 @@
+"""The pages about nodes and the cluster as a whole."""

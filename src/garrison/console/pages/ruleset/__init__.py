@@ -1,0 +1,1 @@
+"""The pages about rules, decoders and lists, with their tests and rehearsals."""
