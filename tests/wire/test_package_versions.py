@@ -1,0 +1,41 @@
+"""The order of package versions. dpkg, rpm and apk 3 confirmed each chain."""
+
+import random
+import shutil
+import subprocess
+from itertools import pairwise
+
+import pytest
+
+from garrison.wire.package_versions import UnorderedVersion, dpkg_key, version_key
+
+CHAINS = {
+    "deb": "1~~ 1~ 1-0~ 1=0:01-0 1-1~deb12u1 1-1 1-1+b1 1-1+deb12u1=1-1+deb12u01 1A 1a=1a0 1+ 1-1-1 1.=1.0 1.9 1.10 1:0",
+    "rpm": "a 1~rc1 1=0:01 1-1 1-1.el8 1-1.el8_10=1-1.el8.10 1-1.1 1^git 1a=1.a 1ab 1.0 1.9 1.10 1:0",
+    "apk": "1_alpha 1_rc1 1 1-r0 1-r10 1~ab 1_git2 1_p 1_p1 1a 1.0 1.00 1.010 1.09 1.1=01.1 1.9 1.10",
+}
+
+
+@pytest.mark.parametrize("form", CHAINS)
+def test_keys_ascend_and_equal_versions_have_one_key(form: str) -> None:
+    steps = [{version_key(form, text) for text in step.split("=")} for step in CHAINS[form].split()]
+    for (lower,), (higher,) in pairwise(steps):
+        assert lower < higher
+
+
+@pytest.mark.parametrize("form", CHAINS)
+@pytest.mark.parametrize(
+    "text", ["", "1 2", "1-", "a:1", "1.1:1", "1:1-a:b", "1\n", "١", "\ud800", "1" * 256]
+)
+def test_other_texts_have_no_order(form: str, text: str) -> None:
+    with pytest.raises(UnorderedVersion):
+        version_key(form, text)
+
+
+@pytest.mark.skipif(not shutil.which("dpkg"), reason="dpkg is not installed")
+def test_dpkg_agrees() -> None:
+    chance = random.Random(1)
+    texts = ["1" + "".join(chance.choices(["0", "1", "a", "~", "+", ".", "-0"], k=3)) for _ in range(60)]
+    for lower, higher in pairwise(sorted(texts, key=dpkg_key)):
+        relation = "eq" if dpkg_key(lower) == dpkg_key(higher) else "lt"
+        subprocess.run(["dpkg", "--compare-versions", lower, relation, higher], check=True)
