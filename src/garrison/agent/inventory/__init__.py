@@ -1,0 +1,1 @@
+"""The inventory of the host (syscollector): system, packages, processes, ports, accounts, services."""

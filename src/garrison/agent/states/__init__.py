@@ -1,0 +1,1 @@
+"""Parts that the scanning modules share: tables, their synchronization with a manager, and their lifetime."""
