@@ -16,7 +16,7 @@ ORDER = (
     ("wire", "config", "web", "ruleset"),
     ("analysis", "fabric", "agent", "console"),
     ("alerts", "registry", "shared", "sigma"),
-    ("history",),
+    ("history", "hosts"),
     ("search", "rehearsal", "channel", "enrollment"),
     ("cluster",),
     ("pipeline", "outputs"),

@@ -1,0 +1,101 @@
+"""The SQL schema of the host states. Pure.
+
+Each table T of `tables` has three SQL tables and two views:
+
+    T_content   content, held, shared columns                 `held` counts the present rows with this content
+    T_now       agent, key, content, since, own and gauges    the present rows, in the order of (agent, key)
+    T_past      the same, and until                           a row was valid for since <= moment < until
+    T_rows, T_past_rows                                       both with their shared columns
+
+`agent` is the agent's id as a number, and `key` is an id in `row_keys`. Moments are microseconds since 1970. Each
+message has a moment of its own, which is equal on all nodes. The ids of keys and contents differ between nodes.
+
+The FIM tables hold most rows and have no index by content. Their contents name their key instead.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+from garrison.hosts.tables import FIM_TABLES, TABLES, ColumnTypes, HostTable
+
+SCHEMA_VERSION = 1
+SECOND = 1_000_000
+"""One second as a difference of moments."""
+END_OF_TIME = (1 << 63) - 1
+
+_STORED = "coalesce(own_checksum, first_checksum)"
+CHECKSUM = f"iif(typeof({_STORED}) = 'blob', lower(hex({_STORED})), {_STORED})"
+"""A row's checksum as the agent sent it. A SHA-1 is stored as 20 bytes, any other checksum as text."""
+
+_EPOCH = datetime.fromtimestamp(0, UTC)
+_TYPES: dict[type, str] = {str: "TEXT", int: "INTEGER", float: "REAL"}
+
+_COMMON = """
+CREATE TABLE progress (log TEXT, sequence INTEGER, moment INTEGER, kept_since INTEGER);
+INSERT INTO progress VALUES ('', 0, 0, 0);
+CREATE TABLE senders (name TEXT PRIMARY KEY, number INTEGER) WITHOUT ROWID;
+CREATE TABLE row_keys (id INTEGER PRIMARY KEY, text BLOB UNIQUE);
+CREATE TABLE budgets (agent INTEGER PRIMARY KEY, hour INTEGER, rows INTEGER, bytes INTEGER, work INTEGER);
+CREATE TABLE host_tables (
+    agent INTEGER, name TEXT, rows INTEGER, changed INTEGER, scan_start INTEGER, scan_end INTEGER, erased INTEGER,
+    is_filled INTEGER, verified BLOB, PRIMARY KEY (agent, name)
+) WITHOUT ROWID;
+CREATE INDEX host_tables_changed ON host_tables (name, changed);
+"""
+
+
+def store_path(root: Path) -> Path:
+    """Return the file of the host states in a home folder."""
+    return root / "queue/hosts/states.db"
+
+
+def moment_of(at: datetime) -> int:
+    """Return an aware time as microseconds since 1970."""
+    return (at - _EPOCH) // timedelta(microseconds=1)
+
+
+def time_of(moment: int) -> datetime:
+    """Return a moment as a time in UTC."""
+    return _EPOCH + timedelta(microseconds=moment)
+
+
+def quoted(columns: Iterable[str]) -> str:
+    """Return `, "a", "b"`. Some columns are keywords of SQL."""
+    return "".join(f', "{name}"' for name in columns)
+
+
+def schema_script() -> str:
+    """Return the statements that make an empty store."""
+    tables = "".join(map(_table_script, TABLES.values()))
+    return f"BEGIN; {_COMMON} {tables} PRAGMA user_version = {SCHEMA_VERSION}; COMMIT;"
+
+
+def _typed(columns: ColumnTypes) -> str:
+    return "".join(f', "{name}" {_TYPES[kind]}' for name, kind in columns.items())
+
+
+def _table_script(table: HostTable) -> str:
+    """A row has no checksum of its own while it equals the checksum of its content's first row."""
+    name = table.name
+    row = "agent INTEGER, key INTEGER, content INTEGER, since INTEGER, changes INTEGER, is_initial INTEGER"
+    row += ", own_checksum BLOB" + _typed({**table.own, **table.gauges})
+    shown = f"agent, key, content, since, changes, is_initial, {CHECKSUM} AS checksum {quoted(table.columns)}"
+    script = f"""
+        CREATE TABLE {name}_content (
+            content INTEGER PRIMARY KEY AUTOINCREMENT, held INTEGER, digest BLOB UNIQUE, first_key INTEGER,
+            first_checksum BLOB {_typed(table.shared)}
+        );
+        CREATE TABLE {name}_now ({row}, PRIMARY KEY (agent, key)) WITHOUT ROWID;
+        CREATE TABLE {name}_past (until INTEGER, {row}, PRIMARY KEY (agent, until, key)) WITHOUT ROWID;
+        CREATE VIEW {name}_rows AS SELECT NULL AS until, {shown} FROM {name}_now JOIN {name}_content USING (content);
+        CREATE VIEW {name}_past_rows AS SELECT until, {shown} FROM {name}_past JOIN {name}_content USING (content);
+        CREATE INDEX {name}_past_content ON {name}_past (content);
+    """
+    if table not in FIM_TABLES:
+        script += f"CREATE INDEX {name}_now_content ON {name}_now (content);"
+    return script + "".join(
+        f"CREATE INDEX {name}_{each} ON {name}_content ({each});" for each in table.searched
+    )

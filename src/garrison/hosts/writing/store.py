@@ -1,0 +1,172 @@
+"""Applies the cluster's log to a node's file. The same batches give the same rows and moments on every node."""
+
+from __future__ import annotations
+
+import hashlib
+import sqlite3
+from collections import OrderedDict
+
+from garrison.ground.errors import PeerError
+from garrison.hosts.tables import (
+    FIM_TABLES,
+    NOT_APPLICABLE,
+    ROOTCHECK,
+    SCA_CHECKS,
+    SCA_POLICIES,
+    TABLES,
+    HostTable,
+)
+from garrison.hosts.writing.batch import BatchOutcome, HostBatch, LogPosition
+from garrison.hosts.writing.integrity import TableRepair
+from garrison.hosts.writing.messages import read_reports
+from garrison.hosts.writing.reports import (
+    HostReport,
+    PolicyCheck,
+    RangeCheck,
+    RowDeletion,
+    RowReport,
+    ScanMark,
+    TableSweep,
+)
+from garrison.hosts.writing.row_store import RowStore
+from garrison.hosts.writing.upkeep_store import PRUNE_STEPS, prune
+
+MAX_REPAIRS = 50_000
+"""Tables that differ from their agents'. Halved: skipped ranges are noticed later. Doubled: more memory."""
+MAX_ROUNDS = 24
+"""Failed global checks in a row until the operator is told. Halved: busy hosts are reported. Doubled: a broken
+inventory is reported after two days."""
+_ROWS_IN_MEMORY = 10
+"""Hashing this many rows in memory costs as much as reading one."""
+
+
+class HostWriter:
+    """The one writer of a store. After an error of SQLite it must not be used again, because its caches are ahead."""
+
+    def __init__(self, db: sqlite3.Connection) -> None:
+        self._db = db
+        self.position = LogPosition(*db.execute("SELECT log, sequence, moment FROM progress").fetchone())
+        self._rows = RowStore(db, self.position.moment)
+        self._repairs: OrderedDict[tuple[int, HostTable], TableRepair] = OrderedDict()
+
+    def apply(self, batch: HostBatch) -> BatchOutcome:
+        """Apply a batch, unless it repeats its sender's last one. Readers see it after `commit`."""
+        db, rows, outcome = self._db, self._rows, BatchOutcome()
+        if not db.in_transaction:
+            db.execute("BEGIN IMMEDIATE")
+        sent = batch.sender, batch.number
+        if db.execute("SELECT 1 FROM senders WHERE name = ? AND number = ?", sent).fetchone():
+            return outcome
+        db.execute("REPLACE INTO senders VALUES (?, ?)", sent)
+        rows.moment = max(rows.moment, batch.moment - 1)
+        for agent, queue, text in batch.messages:
+            try:
+                for report in read_reports(queue, text, rows.moment + 1):
+                    rows.moment += 1
+                    if type(report) is RowReport:
+                        rows.put(agent, report, len(text))
+                    else:
+                        self._take(agent, report, outcome)
+            except PeerError as error:
+                outcome.faults.setdefault(
+                    agent, f"a message of queue {queue} is ignored, because {error.reason}"
+                )
+        self._carry_out(batch)
+        rows.flush()
+        return outcome
+
+    def commit(self, log: str, sequence: int) -> None:
+        """Store the applied batches together with the place of the last one in the log."""
+        self._db.execute(
+            "UPDATE progress SET log = ?, sequence = ?, moment = ?", (log, sequence, self._rows.moment)
+        )
+        self._db.commit()
+        self.position = LogPosition(log, sequence, self._rows.moment)
+
+    def _carry_out(self, batch: HostBatch) -> None:
+        rows = self._rows
+        rows.moment += bool(batch.cleared or batch.erased)
+        for agent, name in batch.cleared:
+            if (table := TABLES.get(name)) is not None:
+                self._sweep(agent, TableSweep(table))
+                state = rows.state(agent, table)
+                state.scan_start = state.scan_end = 0
+        for agent in batch.erased:
+            rows.erase(agent)
+        if batch.pruned in PRUNE_STEPS:
+            rows.flush(forgets_ids=True)
+            prune(self._db, batch.pruned, batch.kept_since)
+
+    def _take(self, agent: int, report: HostReport, outcome: BatchOutcome) -> None:
+        rows = self._rows
+        budget = rows.budget(agent)
+        match report:
+            case RowDeletion(table, key):
+                rows.delete(agent, table, key)
+            case RangeCheck():
+                self._check_range(agent, report, outcome)
+            case TableSweep(table):
+                state = rows.state(agent, table)
+                budget.take_work(state.rows)
+                self._sweep(agent, report)
+                state.is_filled |= (
+                    state.rows > 0 or table is not SCA_CHECKS
+                )  # `policies` precedes the first dump
+                if table not in FIM_TABLES:
+                    state.scan_end = rows.moment
+            case ScanMark(table, True):
+                state = rows.state(agent, table)
+                state.scan_end = rows.moment
+                state.is_filled |= table is ROOTCHECK
+            case ScanMark(table):
+                rows.state(agent, table).scan_start = rows.moment
+            case PolicyCheck(policy):
+                budget.take_work(rows.state(agent, SCA_CHECKS).rows + rows.state(agent, SCA_POLICIES).rows)
+                if self._lacks_results(agent, policy):
+                    outcome.dumps.append((agent, policy))
+
+    def _sweep(self, agent: int, sweep: TableSweep) -> None:
+        checksums = self._rows.ordered(agent, sweep.table).checksums
+        self._rows.release(agent, sweep.table)
+        for key, checksum in checksums.items():
+            if not sweep.keeps(key, checksum):
+                self._rows.delete(agent, sweep.table, key)
+
+    def _check_range(self, agent: int, check: RangeCheck, outcome: BatchOutcome) -> None:
+        rows, table = self._rows, check.table
+        state, budget = rows.state(agent, table), rows.budget(agent)
+        if check.is_global and table not in FIM_TABLES:
+            state.scan_end = rows.moment
+        digest = hashlib.blake2b(
+            ascii((check.begin, check.end, check.checksum)).encode(), digest_size=16
+        ).digest()
+        if check.is_global and state.verified == digest:
+            return
+        budget.take_work(state.rows if check.is_global else 1)
+        ordered = rows.ordered(agent, table)
+        for key in reversed(ordered.surplus(check)):
+            rows.delete(agent, table, key)
+        count, checksum = ordered.of_range(check.begin, check.end)
+        budget.work += count // _ROWS_IN_MEMORY
+        if not count or checksum != check.checksum:
+            budget.take_change(table, 0, is_new=not count)  # rows that would be refused are not requested
+            repair = self._repairs.setdefault((agent, table), TableRepair())
+            outcome.answers.append((agent, repair.answer(check, count)))
+            if check.is_global and repair.rounds == MAX_ROUNDS:
+                outcome.faults[agent] = (
+                    f"its table {table.name} failed {MAX_ROUNDS} integrity checks in a row"
+                )
+            if len(self._repairs) > MAX_REPAIRS:
+                self._repairs.popitem(last=False)
+        elif check.is_global:
+            state.verified, state.is_filled = digest, True
+            rows.release(agent, table)
+            self._repairs.pop((agent, table), None)
+
+    def _lacks_results(self, agent: int, policy: str) -> bool:
+        """Return True when the stored results do not have the hash of the stored summary."""
+        of_policy, values = "WHERE agent = ? AND policy_id = ?", (agent, policy)
+        summary = self._db.execute(f"SELECT hash FROM sca_policies_rows {of_policy}", values).fetchone()
+        found = self._db.execute(f"SELECT result FROM sca_checks_rows {of_policy} ORDER BY id", values)
+        results = ":".join("" if result in (None, NOT_APPLICABLE) else result for (result,) in found)
+        return summary is not None and summary[0] != hashlib.sha256(results.encode()).hexdigest()
