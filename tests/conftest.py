@@ -23,6 +23,11 @@ if sys.dont_write_bytecode:
     os.environ["PYTHONPYCACHEPREFIX"] = str(BYTECODE)
     sys.dont_write_bytecode, sys.pycache_prefix = False, str(BYTECODE)
 
+# No test may reach a cluster of the person who runs it.
+os.environ["GARRISON_CONTEXTS"] = f"{os.devnull}/contexts.json"
+for variable in ("GARRISON_CLUSTER", "GARRISON_TOKEN", "GARRISON_CA_FILE"):
+    os.environ.pop(variable, None)
+
 settings.register_profile(
     "garrison",
     derandomize=True,

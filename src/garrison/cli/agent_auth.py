@@ -30,6 +30,7 @@ from garrison.agent.enroll import (
 )
 from garrison.agent.enroll_client import request_key
 from garrison.agent.store import AgentStore, read_text
+from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import find_home
 from garrison.ground.errors import PeerError, StoreError
 from garrison.ground.log import printable
@@ -229,4 +230,4 @@ def _enrollment_request(options: AuthOptions, store: AgentStore, output: ToolOut
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(run_tool(main))

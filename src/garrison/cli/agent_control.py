@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from garrison.cli.stock_tool import print_log_line, print_worker_name, refuse_on_worker
+from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import NotRunning, ask, find_home
 from garrison.cluster.questions.agents import (
     AgentDetails,
@@ -313,4 +314,4 @@ def _fail(options: ControlOptions, number: int, text: str, *, with_help: bool = 
 
 if __name__ == "__main__":
     gc.disable()  # the process ends soon; with 100,000 agents, garbage collection takes longer than the table
-    sys.exit(main())
+    sys.exit(run_tool(main))

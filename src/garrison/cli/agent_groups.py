@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from garrison.cli.stock_tool import print_worker_name
+from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import NotRunning, ask, find_home
 from garrison.cluster.questions.groups import (
     AddGroup,
@@ -195,4 +196,4 @@ def _confirmed(options: argparse.Namespace, question: str) -> bool:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(run_tool(main))

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from garrison.cli.cluster import tables as cluster_tables
+from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import NotRunning, ask, find_home
 from garrison.cluster.questions.agents import ListAgents
 from garrison.cluster.questions.nodes import ListNodes, ShowHealth, ShowRole
@@ -109,4 +110,4 @@ def _complain(text: str) -> int:
 
 if __name__ == "__main__":
     gc.disable()  # the process ends soon; with 100,000 agents, garbage collection takes longer than the table
-    sys.exit(main())
+    sys.exit(run_tool(main))

@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import NotRunning, ask, find_home
 from garrison.cluster.questions.nodes import ReloadNode, ShowOwnStatus
 from garrison.config.load import load_agent, load_kind, load_manager
@@ -412,4 +413,4 @@ def _print_json(as_json: bool, data: object) -> None:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(run_tool(main))

@@ -26,6 +26,7 @@ from garrison.cli.ruleset.check_rules import installed_source
 from garrison.cli.ruleset.logtest_client import LocalLogTest, LogTestClient, NodeLogTest, NodeUnavailable
 from garrison.cli.ruleset.logtest_jsonl import answer_lines
 from garrison.cli.ruleset.logtest_phases import expected_fields, phases_text, sigma_text, warnings_text
+from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import find_home
 from garrison.ground import version
 from garrison.ground.errors import ConfigError, RuleError
@@ -220,4 +221,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(run_tool(main))

@@ -7,7 +7,15 @@ import sys
 from collections.abc import Sequence
 from functools import partial
 
-from garrison.cli.subcommand import Subcommand, SubcommandModule, add_subcommands, lazy_subcommand
+from garrison.cli.subcommand import (
+    CommandParser,
+    Subcommand,
+    SubcommandModule,
+    add_subcommands,
+    lazy_subcommand,
+)
+from garrison.cli.target.options import add_target_options, take_outer_options
+from garrison.cli.terminal.output import run_tool
 from garrison.ground import version
 
 
@@ -42,6 +50,14 @@ def _module(name: str) -> SubcommandModule:  # noqa: C901  one case for each com
             from garrison.cli import logtest
 
             return logtest
+        case "agents":
+            from garrison.cli import agents
+
+            return agents
+        case "alerts":
+            from garrison.cli.history import alerts
+
+            return alerts
         case "search":
             from garrison.cli.history import search_client
 
@@ -106,6 +122,22 @@ def _module(name: str) -> SubcommandModule:  # noqa: C901  one case for each com
             from garrison.demo import command
 
             return command
+        case "context":
+            from garrison.cli.target import contexts
+
+            return contexts
+        case "login":
+            from garrison.cli.target import login
+
+            return login
+        case "completion":
+            from garrison.cli.terminal import completion
+
+            return completion
+        case "man":
+            from garrison.cli.terminal import man_pages
+
+            return man_pages
         case _:
             raise AssertionError(name)
 
@@ -118,6 +150,8 @@ HELP = {
     "check-rules": "check a ruleset and print every error",
     "rules": "make a decoder and a rule from sample lines, and run test cases",
     "logtest": "test which decoder and rule match a log line",
+    "agents": "list, show, restart, group or remove agents",
+    "alerts": "list alerts, show one, or follow new ones",
     "search": "list, count or export the alerts and events of all nodes",
     "history": "show the history of this node, or import alerts into it",
     "sigma": "convert Sigma rules, update a set of them, or undo that",
@@ -132,6 +166,10 @@ HELP = {
     "import-home": "import agents, groups and rules of an existing manager",
     "backup": "save agents, groups and shared files in one file",
     "restore": "restore a backup into a cluster",
+    "context": "name the nodes that commands talk to, and choose the current one",
+    "login": "log in to a cluster on other hosts",
+    "completion": "print the completion script for bash, zsh or fish",
+    "man": "write the man pages of all commands",
     "bench": "measure a manager under the load of many agents",
     "demo": "show three managers with agents, alerts and failovers",
 }
@@ -142,18 +180,27 @@ SUBCOMMANDS: dict[str, Subcommand] = {
 
 def make_parser() -> argparse.ArgumentParser:
     """Return the parser with all subcommands."""
-    parser = argparse.ArgumentParser(
+    parser = CommandParser(
         prog="garrison",
         description="A cluster of security-monitoring managers that speaks the Wazuh 4.x protocols.",
+        epilog="garrison help COMMAND describes one command.",
+        allow_abbrev=False,
     )
     parser.add_argument("--version", action="version", version=f"garrison {version.GARRISON}")
+    parser.set_defaults(root_parser=parser)
+    add_target_options(parser, "outer_")
     add_subcommands(parser, SUBCOMMANDS, "command")
     return parser
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one subcommand; return its exit status."""
+    return run_tool(partial(_run_subcommand, arguments))
+
+
+def _run_subcommand(arguments: Sequence[str] | None) -> int:
     options = make_parser().parse_args(arguments)
+    take_outer_options(options)
     return SUBCOMMANDS[options.command].run(options)
 
 

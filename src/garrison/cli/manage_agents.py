@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from garrison.cli.stock_tool import print_log_line, print_worker_name, refuse_on_worker
+from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import NotRunning, ask, find_home
 from garrison.cluster.questions.agents import AddAgent, ListAgents, RemoveAgent, ReplaceAfter, ShowKeyLine
 from garrison.ground import version
@@ -286,4 +287,4 @@ def _json_error(number: int, text: str) -> str:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(run_tool(main))

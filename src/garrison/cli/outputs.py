@@ -6,7 +6,9 @@ import argparse
 import sys
 
 from garrison.cli.cluster.status_text import outputs_table
-from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home
+from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.terminal.output import add_json_option
+from garrison.cluster.control.client import NotRunning, print_json
 from garrison.cluster.questions.status import ShowClusterStatus
 from garrison.ground.errors import Refused
 from garrison.outputs.questions import SendTestAlert
@@ -15,24 +17,29 @@ from garrison.outputs.questions import SendTestAlert
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the commands of `garrison outputs`."""
     actions = parser.add_subparsers(dest="action", required=True)
-    add_home_option(actions.add_parser("list", help="show state, lag and counts of each output"))
+    listing = actions.add_parser("list", help="show state, lag and counts of each output")
+    add_json_option(listing)
+    add_target_options(listing)
     test = actions.add_parser("test", help="send a test alert through one output")
     test.add_argument("name", metavar="NAME", help="the output, as the list names it")
     test.add_argument("--node", default="", help="the node that sends (default: this one)")
-    add_home_option(test)
+    add_target_options(test)
 
 
 def run(options: argparse.Namespace) -> int:
     """Return 0 after success, else 1."""
     try:
         if options.action == "test":
-            ask(find_home(options.home), SendTestAlert(options.name, options.node))
+            find_target(options).ask(SendTestAlert(options.name, options.node))
             print(f"Output '{options.name}' delivered the test alert.")
             return 0
-        nodes = ask(find_home(options.home), ShowClusterStatus()).view.nodes
+        nodes = find_target(options).ask(ShowClusterStatus()).view.nodes
     except (Refused, NotRunning) as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return 1
+    if options.json:
+        print_json({node.name: node.report and node.report.outputs for node in nodes})
+        return 0
     print(outputs_table(nodes) or "No node reports an output.")
     for node in nodes:
         if node.report is None:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Callable, Mapping, Sequence
+import sys
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -32,25 +33,83 @@ def lazy_subcommand(help_text: str, load: Callable[[], SubcommandModule]) -> Sub
     )
 
 
-class _LazyParser(argparse.ArgumentParser):
-    """Adds its options only when its subcommand is chosen."""
+class CommandParser(argparse.ArgumentParser):
+    """Adds its options only when its subcommand is chosen, takes `help` as a word, and suggests similar words."""
 
     add_options: Callable[[argparse.ArgumentParser], None] | None = None
+
+    def __init__(self, **settings: Any) -> None:
+        if sys.version_info >= (3, 14):
+            settings["color"] = False  # terminal codes would get into the man pages
+        super().__init__(**settings)
+
+    def load(self) -> None:
+        """Add the options, once."""
+        add, self.add_options = self.add_options, None
+        if add is not None:
+            add(self)
 
     def parse_known_args(  # type: ignore[override]
         self, args: Sequence[str] | None = None, namespace: Any = None
     ) -> tuple[Any, list[str]]:
-        add, self.add_options = self.add_options, None
-        if add is not None:
-            add(self)
-        return super().parse_known_args(args, namespace)
+        self.load()
+        words = list(sys.argv[1:] if args is None else args)
+        if subcommands_of(self):
+            if words[:1] == ["help"]:
+                words = [*words[1:], "--help"]
+            elif not words and any(action.required for action in self._actions):
+                self.exit(2, self.format_help())
+        options, unknown = super().parse_known_args(words, namespace)
+        if unknown:
+            hint = _suggestion(
+                unknown[0].partition("=")[0], {name: name for name in self._option_string_actions}
+            )
+            self.error(f"unrecognized arguments: {' '.join(unknown)}{hint}")
+        return options, unknown
+
+    def _check_value(self, action: argparse.Action, value: Any) -> None:
+        if isinstance(action.choices, dict) and value not in action.choices:
+            known = {name: name for name in action.choices}
+            if isinstance(cluster := action.choices.get("cluster"), CommandParser):
+                cluster.load()
+                names = (child.prog.rpartition(" ")[2] for child in subcommands_of(cluster))
+                known = {name: f"cluster {name}" for name in names} | known
+            hint = _suggestion(value, known) or f"; choose from {', '.join(action.choices)}"
+            self.exit(2, f"{self.prog}: error: invalid choice: {value!r}{hint}\n")
+        super()._check_value(action, value)
+
+
+def _suggestion(word: str, known: Mapping[str, str]) -> str:
+    """Return a question with the value of the most similar key; empty when none is similar."""
+    from difflib import get_close_matches
+
+    return "".join(f"; did you mean '{known[each]}'?" for each in get_close_matches(word, known, 1, 0.7))
+
+
+def subcommands_of(parser: argparse.ArgumentParser) -> dict[argparse.ArgumentParser, str]:
+    """Return the parser of each direct subcommand with its line of help. argparse has no public way to list them."""
+    return {
+        action.choices[each.dest]: each.help or ""
+        for action in parser._actions
+        if isinstance(action, argparse._SubParsersAction)
+        for each in action._choices_actions
+    }
+
+
+def all_parsers(parser: argparse.ArgumentParser) -> Iterator[argparse.ArgumentParser]:
+    """Yield the parser and all below it, parents first, each with its options. This imports every command."""
+    if isinstance(parser, CommandParser):
+        parser.load()
+    yield parser
+    for child in subcommands_of(parser):
+        yield from all_parsers(child)
 
 
 def add_subcommands(
     parser: argparse.ArgumentParser, subcommands: Mapping[str, Subcommand], dest: str
 ) -> None:
     """Make one of `subcommands` required; the parser stores its name under `dest`."""
-    commands = parser.add_subparsers(dest=dest, required=True, metavar="COMMAND", parser_class=_LazyParser)
+    commands = parser.add_subparsers(dest=dest, required=True, metavar="COMMAND", parser_class=CommandParser)
     for name, subcommand in subcommands.items():
         commands.add_parser(
             name, help=subcommand.help, description=f"{subcommand.help[:1].upper()}{subcommand.help[1:]}."

@@ -29,6 +29,7 @@ from garrison.api.backend.ingest_answers_serve import IngestAnswers, IngestPort
 from garrison.api.backend.node_answers_serve import NodeAnswers
 from garrison.api.backend.statistics_answers_serve import StatisticsAnswers
 from garrison.api.backend.thread_pool_serve import ThreadPool
+from garrison.api.backend.tool_answers_serve import ToolAnswers
 from garrison.api.http.application_serve import Application
 from garrison.api.http.http_server import HttpServer
 from garrison.api.http.routes import Router
@@ -195,6 +196,7 @@ class ApiPart:
             stream=deps.stream,
         )
         self.application = Application(Router(all_routes()), api)
+        parts.dispatcher.add(ToolAnswers(self.application))
         self.server = HttpServer(self.application, self.settings, root, clock)
         self.application.connections = self.server.port.connection_limit.open
         self._console = (

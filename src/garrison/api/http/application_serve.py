@@ -94,12 +94,12 @@ class Application:
         self._total_limit = WindowLimit((maximum if is_global else maximum * GLOBAL_FACTOR) or None)
         self._lenient = frozenset(api.settings.get("compat.lenient"))
 
-    async def answer(self, head: RequestHead, read_body: ReadBody) -> ApiReply:
-        """The answer to a request. Every error becomes an answer too."""
+    async def answer(self, head: RequestHead, read_body: ReadBody, caller: Caller | None = None) -> ApiReply:
+        """The answer to a request. Every error becomes an answer too. A known `caller` needs no token."""
         began = self.api.clock.monotonic()
         is_pretty = "pretty=true" in head.query.lower()
         try:
-            reply = await self._answered(head, read_body)
+            reply = await self._answered(head, read_body, caller)
         except GarrisonError as error:
             reply = envelope.problem(for_browsers(translated(error), head), is_pretty=is_pretty)
         except (asyncio.CancelledError, PeerLeft):
@@ -110,13 +110,13 @@ class Application:
         self.counters.note(reply.status, self.api.clock.monotonic() - began)
         return reply
 
-    async def _answered(self, head: RequestHead, read_body: ReadBody) -> ApiReply:
+    async def _answered(self, head: RequestHead, read_body: ReadBody, caller: Caller | None) -> ApiReply:
         found, parts = self._route(head)
         if head.headers.get("expect", "100-continue").lower() != "100-continue":
             raise ApiError(417, "the Expect header supports only 100-continue")
         if found.path in (LOG_IN, RUN_AS) and head.method != "DELETE":
             return await self._log_in(found, head, read_body)
-        caller = await self._caller(found, head)
+        caller = caller or await self._caller(found, head)
         if head.is_counted:
             self._count(f"{head.address} {caller.user.name}")
         call = await self._checked_call(found, parts, head, caller, read_body)

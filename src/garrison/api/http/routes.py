@@ -52,7 +52,7 @@ class Call:
     @property
     def who(self) -> str:
         """The caller's name in the journal of changes."""
-        return f"api:{self.caller.user.name}"
+        return self.caller.user.name if self.caller.is_local else f"api:{self.caller.user.name}"
 
     def __getitem__(self, name: str) -> Any:
         return self.values[name]

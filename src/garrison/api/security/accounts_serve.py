@@ -69,6 +69,8 @@ class Caller:
     rights: Rights
     is_run_as: bool = False
     claims: TokenClaims | None = None
+    is_local: bool = False
+    """True for an account of the host that calls through the control socket."""
 
 
 class Accounts:

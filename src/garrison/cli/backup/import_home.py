@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import sys
 from pathlib import Path
 
 from garrison.analysis.compile import compile_program
@@ -12,6 +11,7 @@ from garrison.cli.backup.former_config import FormerConfig, sections_text
 from garrison.cli.backup.former_manager import FormerManager, read_former_manager
 from garrison.cli.backup.restore import print_report
 from garrison.cli.backup.take_over import take_over
+from garrison.cli.terminal.output import print_error
 from garrison.cluster.control.client import NotRunning, add_home_option, find_home
 from garrison.config.home import Home
 from garrison.config.load import load_manager, load_text
@@ -56,7 +56,7 @@ def run(options: argparse.Namespace) -> int:
         print_closed_ports(Home(home), former.config)
         done = take_over(home, former.takeover, former.files, is_tried=options.dry_run)
     except (StoreError, NotRunning, Refused, ConfigError, OSError) as error:
-        print(f"ERROR: {error}", file=sys.stderr)
+        print_error(error)
         return 1
     done.left += former.left
     status = print_report(done, is_tried=options.dry_run)

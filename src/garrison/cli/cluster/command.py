@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import sys
 
 from garrison.cli.cluster import config as cluster_config
 from garrison.cli.cluster import dismiss as cluster_dismiss
@@ -21,8 +20,6 @@ from garrison.cli.cluster import status as cluster_status
 from garrison.cli.cluster import step_down as cluster_step_down
 from garrison.cli.cluster import terms as cluster_terms
 from garrison.cli.subcommand import Subcommand, add_subcommands
-from garrison.cluster.control.client import NotRunning
-from garrison.ground.errors import Refused
 
 SUBCOMMANDS = {
     "status": Subcommand(
@@ -124,9 +121,5 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Run the chosen subcommand; return its exit status, 1 after a refusal or when no node answers."""
-    try:
-        return SUBCOMMANDS[options.subcommand].run(options)
-    except (Refused, NotRunning) as error:
-        print(f"ERROR: {error}", file=sys.stderr)
-        return 1
+    """Run the chosen subcommand; return its exit status."""
+    return SUBCOMMANDS[options.subcommand].run(options)

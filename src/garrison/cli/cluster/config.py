@@ -7,8 +7,9 @@ import sys
 from pathlib import Path
 
 from garrison.cli.cluster.tables import table
+from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.time_text import utc_text
-from garrison.cluster.control.client import add_home_option, ask, find_home, print_json
+from garrison.cluster.control.client import print_json
 from garrison.cluster.questions.configuration import (
     CompareVersions,
     ListConfigVersions,
@@ -55,19 +56,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     history = kinds.add_parser("history", help="list the pushed versions, with author and time")
     history.add_argument("--json", action="store_true", help="print JSON")
     show = kinds.add_parser("show", help="print a version (default: the newest)")
-    show.add_argument("version", nargs="?", type=int)
+    show.add_argument("version", nargs="?", type=int, help="a number from the history")
     show.add_argument("--node", metavar="NODE", help="print the part that applies only to this node")
     diff = kinds.add_parser("diff", help="show what changed between two versions (default: the newest two)")
-    diff.add_argument("old", nargs="?", type=int)
-    diff.add_argument("new", nargs="?", type=int)
+    diff.add_argument("old", nargs="?", type=int, help="the earlier version")
+    diff.add_argument("new", nargs="?", type=int, help="the later version")
     rollback = kinds.add_parser(
         "rollback",
         help="apply an earlier version again (default: the previous one; 0: remove the configuration)",
     )
-    rollback.add_argument("version", nargs="?", type=int)
+    rollback.add_argument("version", nargs="?", type=int, help="a number from the history")
     rollback.add_argument("-m", "--message", default="", metavar="TEXT", help="reason, shown in the history")
     for kind in (push, remove, history, show, diff, rollback):
-        add_home_option(kind)
+        add_target_options(kind)
 
 
 def run(options: argparse.Namespace) -> int:
@@ -104,7 +105,7 @@ def _rollback(options: argparse.Namespace) -> int:
 
 
 def _change(options: argparse.Namespace, question: Question[PushOutcome], *, is_dry_run: bool = False) -> int:
-    answer = ask(find_home(options.home), question, timeout_s=PUSH_TIMEOUT_S)
+    answer = find_target(options).ask(question, timeout_s=PUSH_TIMEOUT_S)
     if is_dry_run and answer.changed:
         print("Every node accepts it.")
     elif answer.changed:
@@ -120,7 +121,7 @@ def _change(options: argparse.Namespace, question: Question[PushOutcome], *, is_
 
 
 def _history(options: argparse.Namespace) -> int:
-    versions = ask(find_home(options.home), ListConfigVersions())
+    versions = find_target(options).ask(ListConfigVersions())
     if options.json:
         print_json(versions)
         return 0
@@ -142,7 +143,7 @@ def _history(options: argparse.Namespace) -> int:
 
 
 def _show(options: argparse.Namespace) -> int:
-    version = ask(find_home(options.home), ShowConfig(options.version))
+    version = find_target(options).ask(ShowConfig(options.version))
     text = version.nodes.get(options.node, "") if options.node else version.text
     if not text:
         print(
@@ -155,6 +156,6 @@ def _show(options: argparse.Namespace) -> int:
 
 
 def _diff(options: argparse.Namespace) -> int:
-    answer = ask(find_home(options.home), CompareVersions(options.old, options.new))
+    answer = find_target(options).ask(CompareVersions(options.old, options.new))
     print(answer.text or "The two versions are the same.")
     return 0

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cluster.control.client import add_home_option, ask, find_home
+from garrison.cli.target.options import add_target_options, find_target
 from garrison.cluster.questions.members import DismissNode
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options of `garrison cluster dismiss`."""
     parser.add_argument("node", metavar="NODE", help="a node that is down and will not come back")
-    add_home_option(parser)
+    add_target_options(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Remove the node; `Refused` when it runs, is an engine member or is unknown."""
-    ask(find_home(options.home), DismissNode(options.node))
+    find_target(options).ask(DismissNode(options.node))
     print(f"{options.node} is removed from the cluster. If it starts again, it joins again.")
     return 0

@@ -5,9 +5,11 @@ from __future__ import annotations
 import argparse
 import sys
 import time
-from pathlib import Path
 
-from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home, print_json
+from garrison.cli.target.client import CommandTarget
+from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.terminal.confirmation import add_yes_option, confirm
+from garrison.cluster.control.client import NotRunning, print_json
 from garrison.cluster.questions.failover import DrainNode, DrainProgress, ShowDrain, UndrainNode
 from garrison.ground.errors import Refused
 
@@ -47,16 +49,19 @@ def add_drain_arguments(parser: argparse.ArgumentParser) -> None:
         help="drain even if no other node can take the agents: they keep their log lines until one can",
     )
     parser.add_argument("--json", action="store_true", help="print only the final progress, as JSON")
-    add_home_option(parser)
+    add_yes_option(parser)
+    add_target_options(parser)
 
 
 def run_drain(options: argparse.Namespace) -> int:
     """Print the progress; return 0 when the node can be stopped (or without waiting), 1 otherwise."""
-    answer = ask(find_home(options.home), DrainNode(options.node, options.force), timeout_s=30.0)
+    target = find_target(options)
+    confirm(options, f"Move all agents off {options.node} (cluster of {target})?")
+    answer = target.ask(DrainNode(options.node, options.force), timeout_s=30.0)
     report = _ProgressPrinter(quiet=options.json)
     report(f"{options.node} {'is drained already' if answer.was_drained else 'takes no more agents'}")
     try:
-        progress = _follow(find_home(options.home), options.node, options.wait, report)
+        progress = _follow(target, options.node, options.wait, report)
     except KeyboardInterrupt:
         print(f"\nThe drain of {options.node} goes on: run this again to watch", file=sys.stderr)
         return 1
@@ -88,14 +93,16 @@ class _ProgressPrinter:
             self._last = line
 
 
-def _follow(home: Path, node: str, wait_s: float, report: _ProgressPrinter) -> DrainProgress | None:
+def _follow(
+    target: CommandTarget, node: str, wait_s: float, report: _ProgressPrinter
+) -> DrainProgress | None:
     """Return the last progress within `wait_s`; None when the node did not answer, after printing the error."""
     until = time.monotonic() + wait_s
     progress: DrainProgress | None = None
     fault = ""
     while True:
         try:
-            progress = ask(home, ShowDrain(node))
+            progress = target.ask(ShowDrain(node))
             fault = ""
         except (Refused, NotRunning) as error:
             fault = str(error)
@@ -134,12 +141,12 @@ def _print_result(progress: DrainProgress) -> None:
 def add_undrain_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options of `garrison cluster undrain`."""
     parser.add_argument("node", metavar="NODE", help="the node that takes agents again")
-    add_home_option(parser)
+    add_target_options(parser)
 
 
 def run_undrain(options: argparse.Namespace) -> int:
     """Print the new state. A node that was not drained is no error."""
-    answer = ask(find_home(options.home), UndrainNode(options.node), timeout_s=30.0)
+    answer = find_target(options).ask(UndrainNode(options.node), timeout_s=30.0)
     if not answer.was_drained:
         print(f"{options.node} was not drained")
     elif answer.is_live:

@@ -6,10 +6,11 @@ import argparse
 import sys
 from collections.abc import Iterator
 
-from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home, print_json
+from garrison.cli.target.options import add_target_options, find_target
+from garrison.cluster.control.client import print_json
 from garrison.cluster.drift.compare import Drift, SettingDifference
 from garrison.cluster.questions.configuration import ShowDrift
-from garrison.ground.errors import Refused
+from garrison.ground.errors import GarrisonError
 from garrison.ground.log import printable
 
 
@@ -17,14 +18,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options of `garrison cluster drift`."""
     parser.add_argument("--json", action="store_true", help="print JSON")
     parser.add_argument("--all", action="store_true", help="also show settings that may differ")
-    add_home_option(parser)
+    add_target_options(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Return 0 without forbidden differences, 1 with some, 2 when no node answers here."""
     try:
-        drift = ask(find_home(options.home), ShowDrift())
-    except (Refused, NotRunning) as error:
+        drift = find_target(options).ask(ShowDrift())
+    except GarrisonError as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return 2
     if options.json:

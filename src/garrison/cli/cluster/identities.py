@@ -5,20 +5,21 @@ from __future__ import annotations
 import argparse
 
 from garrison.cli.cluster.tables import table
+from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.time_text import utc_text
-from garrison.cluster.control.client import add_home_option, ask, find_home, print_json
+from garrison.cluster.control.client import print_json
 from garrison.cluster.questions.members import ListIdentities, RevokeIdentities
 
 
 def add_list_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options of `garrison cluster identities`."""
     parser.add_argument("--json", action="store_true", help="print JSON")
-    add_home_option(parser)
+    add_target_options(parser)
 
 
 def run_list(options: argparse.Namespace) -> int:
     """Print the identities."""
-    rows = ask(find_home(options.home), ListIdentities())
+    rows = find_target(options).ask(ListIdentities())
     if options.json:
         print_json(rows)
     elif not rows:
@@ -32,12 +33,12 @@ def run_list(options: argparse.Namespace) -> int:
 def add_revoke_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options of `garrison cluster revoke`."""
     parser.add_argument("node", metavar="NODE", help="the node whose identities are revoked")
-    add_home_option(parser)
+    add_target_options(parser)
 
 
 def run_revoke(options: argparse.Namespace) -> int:
     """Print the revoked identities. A node without any is no error."""
-    answer = ask(find_home(options.home), RevokeIdentities(options.node))
+    answer = find_target(options).ask(RevokeIdentities(options.node))
     revoked = answer.revoked
     if revoked:
         print(

@@ -6,7 +6,7 @@ import argparse
 import sys
 from pathlib import Path
 
-from garrison.cluster.control.client import add_home_option, ask, find_home
+from garrison.cli.target.options import add_target_options, find_target
 from garrison.cluster.questions.members import IssueIdentity
 from garrison.ground.errors import StoreError
 from garrison.ground.files import write_atomic
@@ -28,7 +28,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--out", metavar="FILE", help="file to write the identity to (default: NODE.identity)"
     )
     parser.add_argument("--replace", action="store_true", help="revoke the node's earlier identities")
-    add_home_option(parser)
+    add_target_options(parser)
 
 
 def run(options: argparse.Namespace) -> int:
@@ -37,8 +37,8 @@ def run(options: argparse.Namespace) -> int:
     if path.exists():
         print(f"ERROR: {path} exists already: move it away, or give another --out", file=sys.stderr)
         return 1
-    answer = ask(
-        find_home(options.home), IssueIdentity(options.node, options.role, options.address, options.replace)
+    answer = find_target(options).ask(
+        IssueIdentity(options.node, options.role, options.address, options.replace)
     )
     try:
         write_atomic(path, answer.bundle.encode(), 0o600)

@@ -5,8 +5,9 @@ from __future__ import annotations
 import argparse
 
 from garrison.cli.cluster.tables import table
+from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.time_text import utc_text
-from garrison.cluster.control.client import add_home_option, ask, find_home, print_json
+from garrison.cluster.control.client import print_json
 from garrison.cluster.questions.status import ListChanges
 from garrison.ground.log import printable
 
@@ -14,12 +15,12 @@ from garrison.ground.log import printable
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options of `garrison cluster journal`."""
     parser.add_argument("--json", action="store_true", help="print JSON")
-    add_home_option(parser)
+    add_target_options(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Print the recorded changes, the newest first."""
-    changes = ask(find_home(options.home), ListChanges())
+    changes = find_target(options).ask(ListChanges())
     if options.json:
         print_json(changes)
         return 0

@@ -6,9 +6,10 @@ import argparse
 import sys
 import time
 from collections.abc import Sequence
-from pathlib import Path
 
-from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home
+from garrison.cli.target.client import CommandTarget
+from garrison.cli.target.options import add_target_options, find_target
+from garrison.cluster.control.client import NotRunning
 from garrison.cluster.members.plan import MemberPlan
 from garrison.cluster.questions.members import ChangeMembers, PlanMembers, ShowMembers
 from garrison.ground.errors import Refused
@@ -55,7 +56,7 @@ def add_leave_arguments(parser: argparse.ArgumentParser) -> None:
 
 def _add_common(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--dry-run", action="store_true", help="show the plan and change nothing")
-    add_home_option(parser)
+    add_target_options(parser)
 
 
 def run_join(options: argparse.Namespace) -> int:
@@ -69,15 +70,15 @@ def run_leave(options: argparse.Namespace) -> int:
 
 
 def _run(options: argparse.Namespace, join: tuple[str, ...], leave: tuple[str, ...]) -> int:
-    plan = ask(find_home(options.home), PlanMembers(join, leave), timeout_s=30.0)
+    plan = find_target(options).ask(PlanMembers(join, leave), timeout_s=30.0)
     _print_plan(plan)
     if plan.missing:
         _print_missing(plan)
         return 1
     if options.dry_run:
         return 0
-    ask(find_home(options.home), ChangeMembers(join=join, leave=leave), timeout_s=30.0)
-    return _follow(find_home(options.home), plan)
+    find_target(options).ask(ChangeMembers(join=join, leave=leave), timeout_s=30.0)
+    return _follow(find_target(options), plan)
 
 
 def _print_plan(plan: MemberPlan) -> None:
@@ -124,12 +125,12 @@ def _named(plan: MemberPlan, addresses: Sequence[str]) -> str:
     return ", ".join(f"{names[each]} ({each})" if each in names else each for each in addresses)
 
 
-def _follow(home: Path, plan: MemberPlan) -> int:
+def _follow(target: CommandTarget, plan: MemberPlan) -> int:
     """Print the engine's progress until it works with the new members."""
     until, shown, fault = time.monotonic() + SETTLE_TIMEOUT_S, "", ""
     while time.monotonic() < until:
         try:
-            state, fault = ask(home, ShowMembers()), ""
+            state, fault = target.ask(ShowMembers()), ""
         except (Refused, NotRunning) as error:
             state, fault = None, str(error)
         if state is not None and set(state.members) == set(plan.after) and state.waits is not None:

@@ -5,11 +5,12 @@ from __future__ import annotations
 import argparse
 import sys
 import time
-from pathlib import Path
 
 from garrison.cli.cluster.drain import seconds
 from garrison.cli.cluster.tables import table
-from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home, print_json
+from garrison.cli.target.client import CommandTarget
+from garrison.cli.target.options import add_target_options, find_target
+from garrison.cluster.control.client import NotRunning, print_json
 from garrison.cluster.questions.failover import Rebalance, RebalancePreview, RebalanceProgress, ShowRebalance
 from garrison.ground.errors import Refused
 from garrison.ground.questions import plain
@@ -44,12 +45,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help=f"watch for S seconds (default {WAIT_S:g}); the moves continue afterwards",
     )
     parser.add_argument("--json", action="store_true", help="print JSON")
-    add_home_option(parser)
+    add_target_options(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Print the nodes' loads and the moves; return 0 when the nodes are balanced at the end."""
-    found = ask(find_home(options.home), Rebalance(options.dry_run, options.tolerance))
+    found = find_target(options).ask(Rebalance(options.dry_run, options.tolerance))
     if not options.json:
         _show(found)
     if options.dry_run or found.balanced:
@@ -57,7 +58,7 @@ def run(options: argparse.Namespace) -> int:
             print_json(found)
         return 0
     try:
-        progress = _follow(find_home(options.home), options.wait, quiet=options.json)
+        progress = _follow(find_target(options), options.wait, quiet=options.json)
     except KeyboardInterrupt:
         print("\nThe moves continue: run this again to watch", file=sys.stderr)
         return 1
@@ -93,11 +94,11 @@ def _show(found: RebalancePreview) -> None:
         print(f"{found.pinned} agents are not moved for a day, because they came back after a move")
 
 
-def _follow(home: Path, wait_s: float, *, quiet: bool) -> RebalanceProgress | None:
+def _follow(target: CommandTarget, wait_s: float, *, quiet: bool) -> RebalanceProgress | None:
     until, last = time.monotonic() + wait_s, ""
     while True:
         try:
-            progress = ask(home, ShowRebalance())
+            progress = target.ask(ShowRebalance())
         except (Refused, NotRunning) as error:
             print(f"ERROR: {error}", file=sys.stderr)
             return None

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 
-from garrison.cluster.control.client import add_home_option, ask, find_home
+from garrison.cli.target.options import add_target_options, find_target
 from garrison.cluster.questions.recovery import RecoverCluster, RecoveryOutcome
 from garrison.cluster.recovery.plan import Snapshot
 
@@ -30,13 +30,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="restore nothing: every node deletes the agents and files that the engine does not have",
     )
-    add_home_option(parser)
+    add_target_options(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Return 0 when nothing is missing any more, or after a dry run; 1 otherwise."""
-    answer = ask(
-        find_home(options.home),
+    answer = find_target(options).ask(
         RecoverCluster(options.dry_run, options.accept_loss),
         timeout_s=RECOVERY_TIMEOUT_S,
     )

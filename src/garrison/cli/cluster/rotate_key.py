@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cluster.control.client import add_home_option, ask, find_home
+from garrison.cli.target.options import add_target_options, find_target
 from garrison.cluster.questions.members import RotateKey
 
 ROTATION_TIMEOUT_S = 180.0
@@ -25,13 +25,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="rotate even if a member is down: write the new key into its configuration by hand",
     )
-    add_home_option(parser)
+    add_target_options(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Print the nodes with the new key; return 1 when some lack it, with the next step."""
     question = RotateKey(options.key or "", options.finish, options.force)
-    answer = ask(find_home(options.home), question, timeout_s=ROTATION_TIMEOUT_S)
+    answer = find_target(options).ask(question, timeout_s=ROTATION_TIMEOUT_S)
     print(f"The new key is in use on: {', '.join(sorted(answer.nodes))} (see <key> in their etc/ossec.conf)")
     if answer.finished:
         print("The former key is no longer accepted.")

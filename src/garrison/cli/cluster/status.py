@@ -8,9 +8,10 @@ import sys
 import time
 
 from garrison.cli.cluster.status_text import status_text
-from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home, print_json
+from garrison.cli.target.options import add_target_options, find_target
+from garrison.cluster.control.client import print_json
 from garrison.cluster.questions.status import ShowClusterStatus
-from garrison.ground.errors import Refused
+from garrison.ground.errors import GarrisonError
 
 NO_ANSWER = 3
 POLL_INTERVAL_S = 2.0
@@ -32,7 +33,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--times", type=int, default=0, help="end --watch after this many repetitions (0: never)"
     )
-    add_home_option(parser)
+    add_target_options(parser)
 
 
 def run(options: argparse.Namespace) -> int:
@@ -53,8 +54,8 @@ def run(options: argparse.Namespace) -> int:
 
 def _show(options: argparse.Namespace, *, is_live: bool) -> int:
     try:
-        answer = ask(find_home(options.home), ShowClusterStatus())
-    except (Refused, NotRunning) as error:
+        answer = find_target(options).ask(ShowClusterStatus())
+    except GarrisonError as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return NO_ANSWER
     if options.json:

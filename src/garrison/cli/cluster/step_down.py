@@ -4,17 +4,21 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cluster.control.client import add_home_option, ask, find_home
+from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.terminal.confirmation import add_yes_option, confirm
 from garrison.cluster.questions.failover import StepDown
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options of `garrison cluster step-down`."""
-    add_home_option(parser)
+    add_yes_option(parser)
+    add_target_options(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Print the new master."""
-    answer = ask(find_home(options.home), StepDown())
+    target = find_target(options)
+    confirm(options, f"Hand the master role to another node (cluster of {target})?")
+    answer = target.ask(StepDown())
     print(f"{answer.former} stepped down; {answer.master} is the master now")
     return 0

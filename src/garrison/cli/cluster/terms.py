@@ -5,8 +5,9 @@ from __future__ import annotations
 import argparse
 
 from garrison.cli.cluster.tables import table
+from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.time_text import utc_text
-from garrison.cluster.control.client import add_home_option, ask, find_home, print_json
+from garrison.cluster.control.client import print_json
 from garrison.cluster.questions.failover import ListTerms
 
 REASONS = {
@@ -19,12 +20,12 @@ REASONS = {
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options of `garrison cluster terms`."""
     parser.add_argument("--json", action="store_true", help="print JSON")
-    add_home_option(parser)
+    add_target_options(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Print the last terms, the newest first."""
-    terms = ask(find_home(options.home), ListTerms())
+    terms = find_target(options).ask(ListTerms())
     if options.json:
         print_json(terms)
         return 0

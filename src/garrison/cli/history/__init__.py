@@ -1,1 +1,1 @@
-"""`garrison search` and `garrison history`."""
+"""`garrison search`, `garrison alerts` and `garrison history`."""

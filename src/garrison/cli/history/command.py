@@ -11,7 +11,8 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from garrison.cli.cluster.tables import table
-from garrison.cluster.control.client import add_home_option, find_home
+from garrison.cli.terminal.output import add_json_option, print_error
+from garrison.cluster.control.client import add_home_option, find_home, print_json
 from garrison.config.home import Home
 from garrison.config.load import load_manager
 from garrison.config.model import HistoryConfig
@@ -24,7 +25,9 @@ from garrison.history.segments import Segment, current, time_text
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the commands of `garrison history`."""
     actions = parser.add_subparsers(dest="action", required=True, metavar="COMMAND")
-    add_home_option(actions.add_parser("status", help="show the sealed files of this node, and its copies"))
+    status = actions.add_parser("status", help="show the sealed files of this node, and its copies")
+    add_json_option(status)
+    add_home_option(status)
     taking = actions.add_parser(
         "import", help="add alerts.json files, or the copy of a history; nothing is added twice"
     )
@@ -46,33 +49,50 @@ def run(options: argparse.Namespace) -> int:
     home = Home(find_home(options.home))
     try:
         config = load_manager(home).config.history
-        return _import(home.logs, config, options) if options.action == "import" else _status(home.logs)
+        return (
+            _import(home.logs, config, options)
+            if options.action == "import"
+            else _status(home.logs, as_json=options.json)
+        )
     except (GarrisonError, OSError) as error:
-        print(f"ERROR: {error}", file=sys.stderr)
+        print_error(error)
         return 2
 
 
-def _status(logs: Path) -> int:
-    rows = []
+def _status(logs: Path, *, as_json: bool) -> int:
+    rows, items = [], []
     for folder in all_folders(logs):
         files = current(folder.segments())
-        times = [time_text(at) for each in files if each.records for at in (each.first_ms, each.last_ms)] or [
-            "-"
-        ]
+        times = [time_text(at) for each in files if each.records for at in (each.first_ms, each.last_ms)]
         records, size = sum(each.records for each in files), sum(map(folder.size_of, files))
+        first, last = min(times, default=None), max(times, default=None)
+        items.append(
+            {
+                "copy_of": folder.owner or None,
+                "kind": folder.kind,
+                "first": first,
+                "last": last,
+                "records": records,
+                "files": len(files),
+                "bytes": size,
+            }
+        )
         owner = f"copy of {folder.owner}" if folder.owner else "this node"
         rows.append(
             [
                 owner,
                 folder.kind,
-                min(times),
-                max(times),
+                first or "-",
+                last or "-",
                 f"{records:,}",
                 str(len(files)),
                 f"{size / 1e6:,.1f} MB",
             ]
         )
-    print(table(["history", "kind", "from", "sealed until", "records", "files", "size"], rows))
+    if as_json:
+        print_json(items)
+    else:
+        print(table(["history", "kind", "from", "sealed until", "records", "files", "size"], rows))
     return 0
 
 
@@ -100,7 +120,7 @@ def _report(name: str, importing: Iterable[Segment], horizon_ms: float) -> int:
             records, damaged = records + each.records, damaged + each.damaged
             old += each.records * (each.last_ms < horizon_ms)
     except (GarrisonError, OSError, MemoryError) as error:
-        print(f"ERROR: {error}", file=sys.stderr)
+        print_error(error)
         status = 1
     print(
         f"{name}: {records:,} new records" + (f", {damaged:,} damaged lines" if damaged else ""), flush=True

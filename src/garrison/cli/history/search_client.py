@@ -9,14 +9,26 @@ import sys
 from contextlib import aclosing
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from garrison.api.alerts.filter import FIELDS, FILTERS, TIMES, filter_of
-from garrison.api.http.parameters import Parameter
-from garrison.cli.cluster.tables import table
-from garrison.cluster.control.client import add_home_option, ask, find_home
+from garrison.cli.history.results import (
+    RECORD_COLUMNS,
+    ClusterResult,
+    CountRow,
+    CountTable,
+    RecordPage,
+    add_filter_options,
+    filter_values,
+    print_faults,
+    record_cells,
+)
+from garrison.cli.target.client import LocalTarget
+from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.terminal.output import add_json_option, print_error, print_table
+from garrison.cluster.control.client import ask, print_json
 from garrison.ground.errors import FabricError, GarrisonError, Refused
-from garrison.ground.log import printable
+from garrison.ground.questions import convert
 from garrison.history.segments import time_text
 from garrison.search.cluster_client import ClusterSearch
 from garrison.search.cluster_serve import REPLY_WITHIN_S, ListSearchedNodes, SearchNode, result_of
@@ -32,11 +44,12 @@ from garrison.search.messages import (
     SearchResult,
     encode_request,
 )
-from garrison.search.values import texts_of
+
+if TYPE_CHECKING:
+    from garrison.cli.target.https_client import RemoteTarget
 
 NO_ANSWER = (3018, 3021, 3023)
 """The codes of the control socket for a node that does not answer."""
-SHOWN_CHARS = 160
 
 
 class _SocketPort:
@@ -62,27 +75,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--events", action="store_true", help="search all events, also those without an alert"
     )
-    for each in (*TIMES, *FILTERS):
-        parser.add_argument(
-            *(("-q", "--query") if each.name == "q" else (f"--{each.name.replace('_', '-')}",)),
-            dest="filters",
-            action="append",
-            type=lambda text, parameter=each: (parameter, text),  # type: ignore[misc]
-            metavar=each.name.upper(),
-            help=each.about + (f" (default: {each.default})" if each.default else ""),
-        )
+    add_filter_options(parser, (*TIMES, *FILTERS))
     parser.add_argument("--limit", type=int, default=50, help="rows of the table (default: %(default)s)")
     shown = parser.add_mutually_exclusive_group()
     shown.add_argument("--by", metavar="FIELDS", help="count by up to four fields: user.name,source.ip")
     shown.add_argument("--export", choices=FORMATS, help="write all matches to standard output")
     parser.add_argument("--partial", action="store_true", help="export although a node or a file is missing")
-    add_home_option(parser)
+    add_json_option(parser)
+    add_target_options(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Return 0 for a complete result, 1 when records are missing, 2 after an error."""
     try:
-        faults = asyncio.run(_search(options))
+        faults = _search(options)
     except BrokenPipeError:  # the reader, such as `head`, has enough
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 0
@@ -90,23 +96,14 @@ def run(options: argparse.Namespace) -> int:
         print("ERROR: the search texts and the terminal must use UTF-8", file=sys.stderr)
         return 2
     except (GarrisonError, OSError) as error:
-        print(f"ERROR: {printable(str(error), None)}", file=sys.stderr)
+        print_error(error)
         return 2
-    for fault in faults:
-        print(f"WARNING: {printable(fault, None)}", file=sys.stderr)
-    return 1 if faults else 0
+    return print_faults(faults)
 
 
-def _option_value(option: Parameter, text: str) -> Any:
-    try:
-        return option.value(text)
-    except GarrisonError as error:
-        raise Refused(f"{error} ({option.about})") from error
-
-
-async def _search(options: argparse.Namespace) -> list[str]:
-    values = {each.name: each.default for each in (*TIMES, *FILTERS)} | {"text": options.words or ""}
-    values |= {each.name: _option_value(each, text) for each, text in options.filters or ()}
+def _search(options: argparse.Namespace) -> list[str]:
+    given = ({"text": options.words} if options.words else {}) | filter_values(options)
+    values = {each.name: each.default for each in (*TIMES, *FILTERS)} | {"text": ""} | given
     wanted = filter_of(values, None, datetime.now(UTC), "events" if options.events else "alerts")
     if not 1 <= options.limit <= MAX_LINES:
         raise Refused(f"--limit: write a number from 1 to {MAX_LINES}, or use --export for all matches")
@@ -116,56 +113,75 @@ async def _search(options: argparse.Namespace) -> list[str]:
         raise Refused(
             f"--export writes logs as they are: send them to a program or a file, as in > found.{options.export}"
         )
-    home = find_home(options.home)
+    target = find_target(options)
+    if isinstance(target, LocalTarget):
+        result = asyncio.run(_through_socket(target.home, wanted, values["node"], options))
+    else:
+        result = _through_api(target, f"/x/v1/{wanted.kind}", given, options)
+    if options.json and not options.export:
+        print_json(result)
+    elif isinstance(result, CountTable):
+        _print_counts(result)
+    elif isinstance(result, RecordPage):
+        print_table(RECORD_COLUMNS, (record_cells(each, wanted.kind) for each in result.affected_items))
+        shown = f"{len(result.affected_items)} of {result.total_affected_items} {wanted.kind}"
+        print(f"{shown} since {time_text(wanted.since * 1000)}", file=sys.stderr)
+    sys.stdout.flush()
+    return result.faults()
+
+
+async def _through_socket(
+    home: Path, wanted: AlertFilter, node: str, options: argparse.Namespace
+) -> ClusterResult:
+    """Return the result that the API would give; this way works on a node without an API too."""
     nodes = ask(home, ListSearchedNodes())
-    search = ClusterSearch(_SocketPort(home), nodes.live, nodes.missing, values["node"])
+    search = ClusterSearch(_SocketPort(home), nodes.live, nodes.missing, node)
     if options.export:
         async with aclosing(export(search, wanted, options.export, is_partial=options.partial)) as pieces:
             async for piece in pieces:
                 sys.stdout.buffer.write(piece)
-    elif options.by:
-        await _print_counts(
-            search, CountValues(filter=wanted, by=tuple(options.by.split(","))), options.limit
-        )
-    else:
-        await _print_newest(search, wanted, options.limit)
-    sys.stdout.flush()
-    return search.faults()
-
-
-def _print_table(header: list[str], rows: list[list[str]]) -> None:
-    cells = ([printable(cell, SHOWN_CHARS) or "-" for cell in row] for row in rows)
-    print(*map(str.rstrip, table(header, cells).split("\n")), sep="\n", flush=True)
-
-
-async def _print_counts(search: ClusterSearch, request: CountValues, limit: int) -> None:
-    top = top_values(list((await search.gather(request, CountedValues)).values()), limit)
-    groups = [each for each in top.groups if len(each.values) == len(request.by)]
-    rows = [
-        [str(each.count), *each.values, time_text(each.first_ms), time_text(each.last_ms)] for each in groups
+        return ClusterResult(search.outcomes)
+    if options.by:
+        request = CountValues(filter=wanted, by=tuple(options.by.split(",")))
+        top = top_values(list((await search.gather(request, CountedValues)).values()), options.limit)
+        rows = [
+            CountRow(each.values, each.count, time_text(each.first_ms), time_text(each.last_ms))
+            for each in top.groups
+        ]
+        return CountTable(search.outcomes, request.by, rows, top.has_more, top.is_exact)
+    page, total = await search.page(wanted, 0, options.limit)
+    records = [
+        {**(alert_of(each.hit.line or b"") or {"id": each.hit.id}), "node": each.node} for each in page
     ]
-    _print_table(["count", *request.by, "first", "last"], rows)
-    if top.has_more:
+    return RecordPage(search.outcomes, records, total)
+
+
+def _through_api(
+    api: RemoteTarget, path: str, filters: dict[str, Any], options: argparse.Namespace
+) -> ClusterResult:
+    if options.export:
+        query = filters | {"format": options.export, "partial": options.partial}
+        sys.stdout.buffer.writelines(api.download(f"{path}/export", query))
+        # A file does not name the missing nodes, but a search does.
+        return (
+            convert(api.call("GET", path, filters | {"limit": 1}), ClusterResult)
+            if options.partial
+            else ClusterResult({})
+        )
+    query = filters | {"limit": options.limit}
+    if options.by:
+        return convert(api.call("GET", f"{path}/count", query | {"by": options.by}), CountTable)
+    return convert(api.call("GET", path, query), RecordPage)
+
+
+def _print_counts(counts: CountTable) -> None:
+    groups = (each for each in counts.groups if len(each.values) == len(counts.by))
+    print_table(
+        ["count", *counts.by, "first", "last"],
+        ([each.count, *each.values, each.first, each.last] for each in groups),
+    )
+    if counts.has_more:
         print(
-            "There are more values." + ("" if top.is_exact else " The counts may be too low."),
+            "There are more values." + ("" if counts.is_exact else " The counts may be too low."),
             file=sys.stderr,
         )
-
-
-async def _print_newest(search: ClusterSearch, wanted: AlertFilter, limit: int) -> None:
-    page, total = await search.page(wanted, 0, limit)
-    fields = (
-        "agent.name",
-        "rule.level",
-        "rule.id",
-        "source.ip",
-        "rule.description" if wanted.kind == "alerts" else "full_log",
-    )
-    rows = []
-    for each in page:
-        record = alert_of(each.hit.line or b"")
-        rows.append(
-            [time_text(each.hit.at_ms), each.node, *(",".join(texts_of(record, name)) for name in fields)]
-        )
-    _print_table(["time", "node", "agent", "level", "rule", "source", "text"], rows)
-    print(f"{len(rows)} of {total} {wanted.kind} since {time_text(wanted.since * 1000)}", file=sys.stderr)

@@ -9,7 +9,7 @@ from contextlib import nullcontext
 from pathlib import Path
 
 from garrison.cli.rehearsal.job_client import add_job_options, add_samples_option, read_period, run_job
-from garrison.cluster.control.client import find_home
+from garrison.cli.target.options import find_target
 from garrison.ground.errors import StoreError
 from garrison.rehearsal.indicators import read_indicators
 from garrison.rehearsal.orders import HuntTask, JobRequest
@@ -33,7 +33,7 @@ def run(options: argparse.Namespace) -> int:
         task = HuntTask(indicators=read_indicators(_read(options.file), options.file))
         return JobRequest(task=task, period=read_period(options.since, options.until), group=options.agents)
 
-    return run_job(find_home(options.home), request, as_json=options.json, samples=options.samples)
+    return run_job(lambda: find_target(options), request, as_json=options.json, samples=options.samples)
 
 
 def _read(name: str) -> str:

@@ -1,4 +1,4 @@
-"""Starts a job through the control socket, shows its progress, and prints its report.
+"""Starts a job, shows its progress, and prints its report.
 
 Exit status: 0 for no finding, 1 for a finding, 2 if the job cannot tell because it failed or lacks events.
 """
@@ -12,13 +12,16 @@ import sys
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
-from pathlib import Path
 
 from garrison.cli.rehearsal.report_text import status_lines
-from garrison.cluster.control.client import add_home_option, ask, print_json
+from garrison.cli.target.client import CommandTarget, LocalTarget
+from garrison.cli.target.operations import start_job
+from garrison.cli.target.options import add_target_options
+from garrison.cli.terminal.output import print_error
+from garrison.cluster.control.client import print_json
 from garrison.ground.errors import GarrisonError
 from garrison.rehearsal.hunt import HuntResult
-from garrison.rehearsal.orders import JobRequest
+from garrison.rehearsal.orders import JobHeader, JobRequest
 from garrison.rehearsal.period import DAY_S, MAX_SAMPLES, ReplayPeriod
 from garrison.rehearsal.questions import JobStatus, SendRequestPiece, ShowJob, StartJob, pieces_of
 from garrison.rehearsal.silence import SilenceResult
@@ -43,7 +46,7 @@ def add_job_options(parser: argparse.ArgumentParser, since: str) -> None:
     )
     parser.add_argument("--until", default="0s", metavar="TIME", help="the same for the end (default: now)")
     parser.add_argument("--json", action="store_true", help="print JSON")
-    add_home_option(parser)
+    add_target_options(parser)
 
 
 def add_samples_option(parser: argparse.ArgumentParser) -> None:
@@ -71,22 +74,33 @@ def _moment(text: str, now: float) -> float:
 
 
 def run_job(
-    home: Path, make_request: Callable[[], JobRequest], *, as_json: bool = False, samples: int = SAMPLES
+    find_node: Callable[[], CommandTarget],
+    make_request: Callable[[], JobRequest],
+    *,
+    as_json: bool = False,
+    samples: int = SAMPLES,
 ) -> int:
     """Run a job to its end and print the report or the error; return the exit status."""
     try:
-        pieces = pieces_of(make_request())
-        for piece in pieces:
-            ask(home, SendRequestPiece(piece))
-        job = ask(home, StartJob(pieces[0].upload), timeout_s=ANSWER_WITHIN_S)
+        request, target = make_request(), find_node()
+        job = _start(target, request)
         print(f"Job {job.id} runs on {', '.join(job.nodes)}. Ctrl+C stops it.", file=sys.stderr)
-        return print_status(follow(home, job.id), as_json=as_json, samples=samples)
+        return print_status(follow(target, job.id), as_json=as_json, samples=samples)
     except (GarrisonError, OSError, ValueError) as error:
-        print(f"ERROR: {error}", file=sys.stderr)
+        print_error(error)
         return NO_ANSWER
 
 
-def follow(home: Path, job: str, *, stop: bool = False) -> JobStatus:
+def _start(target: CommandTarget, request: JobRequest) -> JobHeader:
+    if not isinstance(target, LocalTarget):
+        return start_job(target, request)
+    pieces = pieces_of(request)
+    for piece in pieces:
+        target.ask(SendRequestPiece(piece))
+    return target.ask(StartJob(pieces[0].upload), timeout_s=ANSWER_WITHIN_S)
+
+
+def follow(target: CommandTarget, job: str, *, stop: bool = False) -> JobStatus:
     """Return the job's last status, and show the progress until then. A first signal stops the job, a second the tool."""
 
     def interrupt(number: int, _: object) -> None:
@@ -97,7 +111,7 @@ def follow(home: Path, job: str, *, stop: bool = False) -> JobStatus:
     former = {number: signal.signal(number, interrupt) for number in (signal.SIGINT, signal.SIGTERM)}
     is_terminal, shown_at = sys.stderr.isatty(), time.monotonic()
     try:
-        while (status := ask(home, ShowJob(job, stop), timeout_s=ANSWER_WITHIN_S)).state == "running":
+        while (status := target.ask(ShowJob(job, stop), timeout_s=ANSWER_WITHIN_S)).state == "running":
             if is_terminal or time.monotonic() - shown_at >= LINE_EVERY_S:
                 shown_at, percent = time.monotonic(), 100 * status.events // max(status.total, 1)
                 line = f"{percent:3} %  {status.events:,} of {status.total:,} events"

@@ -9,8 +9,9 @@ import msgspec
 
 from garrison.cli.cluster.tables import table
 from garrison.cli.rehearsal.job_client import NO_ANSWER, add_samples_option, follow, print_status
+from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.time_text import utc_text
-from garrison.cluster.control.client import add_home_option, ask, find_home, print_json
+from garrison.cluster.control.client import print_json
 from garrison.ground.errors import GarrisonError
 from garrison.rehearsal.orders import JobId
 from garrison.rehearsal.questions import ListJobs
@@ -25,17 +26,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     one.add_argument("--stop", type=_job_id, metavar="JOB", help="stop this job and print its report so far")
     parser.add_argument("--json", action="store_true", help="print JSON")
     add_samples_option(parser)
-    add_home_option(parser)
+    add_target_options(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Print the list and return 0, or print one job and return the status of the command that started it."""
-    home = find_home(options.home)
     try:
+        target = find_target(options)
         if job := options.job or options.stop:
-            status = follow(home, job, stop=bool(options.stop))
+            status = follow(target, job, stop=bool(options.stop))
             return print_status(status, as_json=options.json, samples=options.samples)
-        jobs = ask(home, ListJobs())
+        jobs = target.ask(ListJobs())
     except GarrisonError as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return NO_ANSWER

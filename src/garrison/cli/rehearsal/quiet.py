@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 
 from garrison.cli.rehearsal.job_client import add_job_options, read_period, run_job
-from garrison.cluster.control.client import find_home
+from garrison.cli.target.options import find_target
 from garrison.rehearsal.orders import JobRequest, QuietTask
 
 
@@ -20,4 +20,4 @@ def run(options: argparse.Namespace) -> int:
     def request() -> JobRequest:
         return JobRequest(task=QuietTask(), period=read_period(options.since, options.until))
 
-    return run_job(find_home(options.home), request, as_json=options.json)
+    return run_job(lambda: find_target(options), request, as_json=options.json)

@@ -9,7 +9,8 @@ from pathlib import Path
 
 from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.cli.rehearsal.job_client import add_job_options, add_samples_option, read_period, run_job
-from garrison.cluster.control.client import find_home
+from garrison.cli.target.client import LocalTarget
+from garrison.cli.target.options import find_target
 from garrison.ground.errors import StoreError
 from garrison.rehearsal.orders import JobRequest, RehearsalTask
 from garrison.rehearsal.questions import MAX_ORDER_BYTES
@@ -49,11 +50,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Print the changes; return 1 if a rule passes the limit, and 2 without a complete result."""
-    home = find_home(options.home)
 
     def request() -> JobRequest:
         if not options.rules and not options.remove:
             raise ValueError("name the changed files with --rules or --remove")
+        target = find_target(options)
+        home = target.home if isinstance(target, LocalTarget) else None
         return JobRequest(
             task=RehearsalTask(files=dict.fromkeys(options.remove) | read_files(options.rules, home)),
             period=read_period(options.since, options.until),
@@ -61,7 +63,7 @@ def run(options: argparse.Namespace) -> int:
             max_alerts_per_day=options.max_alerts_per_day,
         )
 
-    return run_job(home, request, as_json=options.json, samples=options.samples)
+    return run_job(lambda: find_target(options), request, as_json=options.json, samples=options.samples)
 
 
 def rehearse_files(
@@ -73,10 +75,10 @@ def rehearse_files(
         task = RehearsalTask(files=dict(files))
         return JobRequest(task=task, period=read_period(since), max_alerts_per_day=max_alerts_per_day)
 
-    return run_job(home, request)
+    return run_job(lambda: LocalTarget(home), request)
 
 
-def read_files(paths: Iterable[Path], home: Path) -> dict[str, bytes]:
+def read_files(paths: Iterable[Path], home: Path | None) -> dict[str, bytes]:
     """Return the contents by their paths in a home folder. `StoreError` for a path without rules, or a doubled name."""
     files: dict[str, bytes] = {}
     for path in paths:
@@ -86,7 +88,7 @@ def read_files(paths: Iterable[Path], home: Path) -> dict[str, bytes]:
                 str(path), "holds no rules, decoders or lists" if path.exists() else "no such file or folder"
             )
         for name, content in found:
-            is_shipped = (home / "ruleset" / name).exists() and not (home / "etc" / name).exists()
+            is_shipped = home and (home / "ruleset" / name).exists() and not (home / "etc" / name).exists()
             if files.setdefault(f"{'ruleset' if is_shipped else 'etc'}/{name}", content) != content:
                 raise StoreError(str(path), f"{name} is given twice, with different contents")
     return files

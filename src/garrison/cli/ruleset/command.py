@@ -20,6 +20,7 @@ from garrison.cli.rehearsal.rehearse import rehearse_files
 from garrison.cli.ruleset.cases import case_faults, judge_logs, read_case
 from garrison.cli.ruleset.check_rules import installed_source
 from garrison.cli.ruleset.proposal import RuleProposal, UnusableSamples, propose
+from garrison.cli.terminal.output import print_error
 from garrison.cluster.control.client import find_home
 from garrison.ground.errors import ConfigError, RuleError, StoreError
 from garrison.ground.log import printable
@@ -66,7 +67,7 @@ def run(options: argparse.Namespace) -> int:
     except (RuleError, ConfigError) as error:
         print("\n".join(map(str, error.faults)), file=sys.stderr)
     except (UnusableSamples, StoreError, OSError) as error:
-        print(f"ERROR: {error}", file=sys.stderr)
+        print_error(error)
     return 2
 
 

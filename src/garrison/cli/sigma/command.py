@@ -10,6 +10,7 @@ from pathlib import Path
 from garrison.analysis.sigma.model import LAST_ID
 from garrison.cli.rehearsal.job_client import read_period
 from garrison.cli.sigma.cluster_set import undo
+from garrison.cli.terminal.output import print_error
 from garrison.ground.errors import GarrisonError
 from garrison.sigma.rule_ids import FIRST_ID
 
@@ -115,5 +116,5 @@ def run(options: argparse.Namespace) -> int:
         )
         return 2
     except (GarrisonError, OSError) as error:
-        print(f"ERROR: {error}", file=sys.stderr)
+        print_error(error)
         return 2

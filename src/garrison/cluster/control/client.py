@@ -14,11 +14,12 @@ import os
 import socket
 from dataclasses import fields, is_dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
 from msgspec import Struct, field
 from msgspec.structs import asdict
 
+from garrison.cluster.control.context_store import load_contexts
 from garrison.ground.errors import GarrisonError, PeerError, Refused
 from garrison.ground.log import printable
 from garrison.ground.questions import (
@@ -26,15 +27,20 @@ from garrison.ground.questions import (
     A,
     Document,
     Question,
+    SignedQuestion,
+    Via,
     answer_type,
     convert,
     decode,
     encode,
     plain,
+    row,
+    text_limit,
 )
 from garrison.ground.unix_path import short_socket_path
 
 SOCKET = "queue/sockets/control"
+PACKAGED_HOMES = (Path("/var/lib/garrison"), Path("/var/lib/garrison-agent"))
 MAX_ANSWER_BYTES = 256 * 1024 * 1024
 """Halved, the list of a very large cluster is cut off; doubled, a faulty node can fill more memory of a tool."""
 
@@ -64,20 +70,39 @@ class ToolReply(Struct, omit_defaults=True, frozen=True):
     error: ToolRefusal | None = None
 
 
+@row("call_api", Via.SOCKET)
+class CallApi(SignedQuestion[tuple[int, Any]], frozen=True):
+    """Return status and JSON body of an operation of the node's API. `target` is the encoded path with its query."""
+
+    method: Annotated[str, text_limit(8)]
+    target: Annotated[str, text_limit(65536)]
+    body: Document | None = None
+
+
 def find_home(argument: str | None = None) -> Path:
-    """Return the home folder: `--home`, then GARRISON_HOME, then the current folder."""
+    """Return the home folder: `--home`, GARRISON_HOME, the current context, the current folder, or a package's."""
     if argument:
         return Path(argument).resolve()
     if home := os.environ.get("GARRISON_HOME"):
         return Path(home).resolve()
-    return Path.cwd()
+    if (stored := load_contexts()).current:
+        # With a remote context, a command on files must not reach the package's node unasked.
+        return Path(stored.named(stored.current).home or Path.cwd())
+    if os.access("etc/ossec.conf", os.F_OK):
+        return Path.cwd()
+    return next(filter(Path.is_dir, PACKAGED_HOMES), Path.cwd())
 
 
 def ask(home: Path, question: Question[A], *, timeout_s: float = 20.0) -> A:
     """Return the node's answer. `Refused` has the code and message of an error; `NotRunning` means no answer."""
     data = exchange(home, TABLE[type(question)].name, plain(question), timeout_s=timeout_s)
+    return checked_answer(data, answer_type(question))
+
+
+def checked_answer(data: object, kind: type[A]) -> A:
+    """Return plain data as `kind`, without terminal codes; `Refused` when it does not fit."""
     try:
-        answer: A = _shown(convert(data, answer_type(question)))
+        answer: A = _shown(convert(data, kind))
     except PeerError as error:
         raise Refused(f"the node sent an invalid answer: {error.reason}", 1000) from error
     return answer
@@ -106,7 +131,7 @@ def _why_silent(home: Path, error: OSError) -> str:
     if isinstance(error, PermissionError):
         return f"{home / SOCKET}: {error.strerror}: ask as the user of the node, or as root"
     if not (home / "etc/ossec.conf").exists():
-        return f"{home} is not a home folder of a node: give --home, or set GARRISON_HOME"
+        return f"{home} is not a home folder of a node: give --home, or set GARRISON_HOME, or see garrison help context"
     return f"the node of {home} does not run here: {home}/bin/garrison-control start"
 
 

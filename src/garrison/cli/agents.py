@@ -1,0 +1,154 @@
+"""`garrison agents`: lists, shows, restarts, groups and removes agents, through the operations of the API."""
+
+from __future__ import annotations
+
+import argparse
+import re
+import sys
+from collections.abc import Iterator
+
+from garrison.cli.target.client import CommandTarget, ItemPage, QueryValues
+from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.terminal.confirmation import add_yes_option, confirm
+from garrison.cli.terminal.output import add_json_option, print_table
+from garrison.cluster.control.client import print_json
+from garrison.ground.errors import Refused
+from garrison.ground.questions import Document
+
+COLUMNS = {
+    "id": "id", "name": "name", "status": "status", "address": "ip", "node": "node_name", "groups": "group",
+    "system": "os.name", "last keepalive": "lastKeepAlive",
+}  # fmt: skip
+STATES = ("active", "pending", "disconnected", "never_connected")
+MAX_IDS_IN_CALL = 500
+"""Halved, large changes reach the rate limit of the API sooner; doubled, proxies refuse the long request line."""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the commands of `garrison agents`."""
+    actions = parser.add_subparsers(dest="action", required=True, metavar="COMMAND")
+    listing = actions.add_parser("list", help="list agents with their state, node and groups")
+    listing.add_argument("text", nargs="?", metavar="TEXT", help="only agents with this text in any field")
+    listing.add_argument("--status", choices=STATES, help="only agents in this state")
+    listing.add_argument("--group", help="only agents of this group")
+    listing.add_argument("--node", help="only agents of this node")
+    listing.add_argument("-q", "--query", help="a query of the API, such as os.platform=debian")
+    listing.add_argument("--limit", type=int, default=500, metavar="N", help="rows (default: %(default)s)")
+    show = actions.add_parser("show", help="show all fields of one agent")
+    show.add_argument("agent", metavar="AGENT", help="an id or a name")
+    restart = actions.add_parser("restart", help="restart agents")
+    assign = actions.add_parser("assign", help="add agents to a group")
+    unassign = actions.add_parser("unassign", help="remove agents from a group")
+    remove = actions.add_parser("remove", help="delete agents and their keys")
+    add_yes_option(remove)
+    for each in (assign, unassign):
+        each.add_argument("group", metavar="GROUP", help="an existing group")
+    for each in (restart, assign, unassign, remove):
+        each.add_argument("agents", nargs="+", metavar="AGENT", help="ids or names; a number is an id")
+    for each in actions.choices.values():
+        add_json_option(each)
+        add_target_options(each)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Return 0, or 1 when the command failed for some agents."""
+    target = find_target(options)
+    if options.action == "list":
+        return _list(target, options)
+    if options.action == "show":
+        return _show(target, options)
+    ids = list(dict.fromkeys(_id_of(target, word) for word in options.agents))
+    query: QueryValues
+    match options.action:
+        case "restart":
+            method, path, query, done = "PUT", "/agents/restart", {}, "Told to restart"
+        case "assign":
+            method, path, query, done = (
+                "PUT",
+                "/agents/group",
+                {"group_id": options.group},
+                "Added to the group",
+            )
+        case "unassign":
+            method, path, query, done = (
+                "DELETE",
+                "/agents/group",
+                {"group_id": options.group},
+                "Removed from the group",
+            )
+        case _:
+            confirm(options, f"Delete the agents {', '.join(ids)} (cluster of {target})?", is_required=True)
+            method, path, query, done = "DELETE", "/agents", {"status": "all", "older_than": "0s"}, "Deleted"
+    changed, status = [], 0
+    try:
+        for start in range(0, len(ids), MAX_IDS_IN_CALL):
+            some = ",".join(ids[start : start + MAX_IDS_IN_CALL])
+            page = target.call(method, path, {**query, "agents_list": some}, kind=ItemPage[str])
+            changed += page.affected_items
+            status |= _print_failures(page)
+    finally:  # the operator learns of the finished part also after an error
+        if options.json:
+            print_json(changed)
+        elif changed:
+            print(f"{done}: {', '.join(changed)}")
+    return status
+
+
+def _find(target: CommandTarget, query: QueryValues) -> ItemPage[Document]:
+    page: ItemPage[Document] = target.call("GET", "/agents", query, kind=ItemPage[Document])
+    return page
+
+
+def _id_of(target: CommandTarget, word: str) -> str:
+    if re.fullmatch(r"[0-9]{1,8}", word):
+        return word.zfill(3)
+    for agent in _find(target, {"name": word, "select": "name"}).affected_items:
+        if agent.get("name") == word:
+            return str(agent.get("id"))
+    raise Refused(f"no agent has the name '{word}'; see garrison agents list")
+
+
+def _list(target: CommandTarget, options: argparse.Namespace) -> int:
+    filters = {
+        "status": options.status,
+        "group": options.group,
+        "node_name": options.node,
+        "q": options.query,
+    }
+    page = _find(target, {**filters, "search": options.text, "limit": options.limit})
+    if options.json:
+        print_json(page.affected_items)
+    else:
+        agents = (dict(_fields(each)) for each in page.affected_items)
+        print_table(list(COLUMNS), ([each.get(name) for name in COLUMNS.values()] for each in agents))
+    if page.total_affected_items > len(page.affected_items):
+        print(
+            f"{len(page.affected_items)} of {page.total_affected_items} agents: raise --limit",
+            file=sys.stderr,
+        )
+    return 0
+
+
+def _show(target: CommandTarget, options: argparse.Namespace) -> int:
+    page = _find(target, {"agents_list": _id_of(target, options.agent)})
+    for agent in page.affected_items:
+        if options.json:
+            print_json(agent)
+        else:
+            print_table(["field", "value"], sorted(_fields(agent)))
+    return _print_failures(page)
+
+
+def _fields(item: Document, prefix: str = "") -> Iterator[tuple[str, str]]:
+    """Yield pairs such as (`os.name`, `Debian`)."""
+    for name, value in item.items():
+        if isinstance(value, dict):
+            yield from _fields(value, f"{prefix}{name}.")
+        else:
+            yield prefix + name, ",".join(map(str, value)) if isinstance(value, list) else str(value)
+
+
+def _print_failures(page: ItemPage[Document] | ItemPage[str]) -> int:
+    for each in page.failed_items:
+        print(f"ERROR: {', '.join(map(str, each.id))}: {each.error.message}", file=sys.stderr)
+    return 1 if page.failed_items else 0

@@ -1,0 +1,150 @@
+"""A node on another host, through its API. The certificate is always verified, and no redirect is followed."""
+
+from __future__ import annotations
+
+import re
+import ssl
+import time
+from base64 import b64encode
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+import httpx
+import jwt
+from msgspec import Struct
+from msgspec.structs import replace
+
+from garrison.cli.target.client import CALL_WITHIN_S, CommandTarget, QueryValues, refusal_of, request_target
+from garrison.cli.target.operations import answer_through_api
+from garrison.cluster.control.client import MAX_ANSWER_BYTES, NotRunning, checked_answer
+from garrison.cluster.control.context_store import load_contexts, save_contexts
+from garrison.ground.errors import PeerError, Refused, StoreError
+from garrison.ground.questions import A, Document, Question, answer_type, encode, parse
+
+CONNECT_WITHIN_S = 10.0
+"""Halved, a handshake with a busy node fails; doubled, a wrong address is reported later."""
+LOG_IN, RENEW = "/security/user/authenticate", "/x/v1/token"
+
+
+class IssuedToken(Struct, frozen=True):
+    """The answer to a log-in."""
+
+    token: str
+
+
+class RemoteTarget(CommandTarget):
+    """The API at `url`. It renews the token after half of its life, and stores it in the context of that name."""
+
+    def __init__(self, url: str, ca_file: str, token: str = "", context: str = "") -> None:
+        try:
+            self._tls = ssl.create_default_context(cafile=ca_file or None)
+        except OSError as error:
+            reason = "holds no certificate (PEM)" if isinstance(error, ssl.SSLError) else error.strerror
+            raise StoreError(ca_file, str(reason)) from error
+        self._url, self._context = url, context
+        self._use(token)
+
+    def __str__(self) -> str:
+        return self._url
+
+    def ask(self, question: Question[A], *, timeout_s: float = 20.0) -> A:
+        return checked_answer(answer_through_api(self, question), answer_type(question))
+
+    def log_in(self, user: str, password: str) -> str:
+        """Return a new token."""
+        self._authorization = "Basic " + b64encode(f"{user}:{password}".encode(errors="replace")).decode()
+        token: str = self.call("POST", LOG_IN, kind=IssuedToken).token
+        self._use(token)
+        return token
+
+    def download(self, path: str, query: QueryValues) -> Iterator[bytes]:
+        """Yield an answer of any length in pieces; `NotRunning` when it breaks off."""
+        with self._request("GET", request_target(path, query), None) as response:
+            if response.status_code != 200:
+                raise refusal_of(self._json_of(response))
+            yield from response.iter_raw()
+
+    def _use(self, token: str) -> None:
+        if not re.fullmatch(r"[A-Za-z0-9._=-]*", token):
+            raise Refused("the token has characters that no token has; copy it again")
+        self._authorization = f"Bearer {token}"
+        try:
+            claims = jwt.decode(token, options={"verify_signature": False})
+            self._renew_at = float(claims["nbf"] + claims["exp"]) / 2
+        except (jwt.InvalidTokenError, KeyError, TypeError, ValueError):
+            self._renew_at = float("inf")  # the node judges such a token
+
+    def _renew(self) -> None:
+        self._renew_at = float("inf")
+        try:
+            token = self.call("POST", RENEW, kind=IssuedToken).token
+        except Refused:
+            return  # the session has reached its greatest age; the present token is valid until its own end
+        self._use(token)
+        if self._context:
+            stored = load_contexts()
+            if (
+                (context := stored.contexts.get(self._context))
+                and context.token
+                and context.cluster == self._url
+            ):
+                stored.contexts[self._context] = replace(context, token=token)
+                save_contexts(stored)
+
+    def _send(self, method: str, target: str, body: Document | None) -> tuple[int, Any]:
+        with self._request(method, target, body) as response:
+            return response.status_code, self._json_of(response)
+
+    @contextmanager
+    def _request(self, method: str, target: str, body: Document | None) -> Iterator[httpx.Response]:
+        if time.time() >= self._renew_at:
+            self._renew()
+        try:
+            with httpx.stream(
+                method,
+                self._url + target,
+                content=None if body is None else encode(body),
+                headers={
+                    "Authorization": self._authorization,
+                    "Content-Type": "application/json",
+                    "Accept-Encoding": "identity",
+                },
+                timeout=httpx.Timeout(CALL_WITHIN_S, connect=CONNECT_WITHIN_S),
+                verify=self._tls,
+                trust_env=False,
+            ) as response:
+                if response.status_code == 401 and (method, target) != ("POST", LOG_IN):
+                    raise Refused(
+                        f"the token has ended or is invalid: run garrison login --cluster {self._url}"
+                    )
+                yield response
+        except (httpx.HTTPError, httpx.InvalidURL) as error:
+            raise NotRunning(f"{self._url}: {_reason(error)}") from error
+
+    def _json_of(self, response: httpx.Response) -> Any:
+        content = bytearray()
+        for piece in response.iter_raw():
+            content += piece
+            if len(content) > MAX_ANSWER_BYTES:
+                raise Refused(f"{self._url} sent more than {MAX_ANSWER_BYTES:,} bytes")
+        try:
+            return parse(bytes(content))
+        except PeerError as error:
+            raise Refused(
+                f"{self._url} answers with status {response.status_code} and no JSON: is this the port of the API?"
+            ) from error
+
+
+def _reason(error: BaseException) -> str:
+    cause: BaseException | None = error
+    while cause is not None:
+        if isinstance(cause, ssl.SSLCertVerificationError):
+            return (
+                f"the certificate is not trusted: {cause.verify_message.rstrip('.')}. Give --ca-file with a copy of the "
+                "node's api/configuration/ssl/server.crt, and use a host name that this certificate contains"
+            )
+        if isinstance(cause, OSError) and cause.strerror:
+            return cause.strerror
+        cause = cause.__cause__ or cause.__context__
+    return str(error)

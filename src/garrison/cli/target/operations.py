@@ -1,0 +1,110 @@
+"""The operation of the API that answers each question of a command.
+
+A remote command uses published operations only, so it has exactly the rights of its token. Questions without an
+operation, such as those on keys and members, need an account on a node.
+"""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from typing import Any
+
+from msgspec import Struct
+
+from garrison.cli.target.client import CommandTarget, ItemPage
+from garrison.cluster.journal.changes import MAX_KEPT
+from garrison.cluster.questions.configuration import ListConfigVersions, ShowDrift
+from garrison.cluster.questions.failover import (
+    DrainNode,
+    FailoverReport,
+    ListTerms,
+    PromoteNode,
+    Rebalance,
+    ShowDrain,
+    ShowRebalance,
+    StepDown,
+    UndrainNode,
+)
+from garrison.cluster.questions.status import ListChanges, ShowClusterStatus
+from garrison.ground.errors import Refused
+from garrison.ground.questions import Document, Question, plain
+from garrison.outputs.questions import SendTestAlert
+from garrison.rehearsal.orders import HuntTask, JobHeader, JobRequest, RehearsalTask
+from garrison.rehearsal.questions import ListJobs, ShowJob
+
+
+class _JobList(Struct, frozen=True):
+    jobs: list[Any]
+
+
+def answer_through_api(api: CommandTarget, question: Question[Any]) -> Any:
+    """Return the plain values of the question's answer; `Refused` when the API has no operation for it."""
+    match question:
+        case ShowClusterStatus():
+            return api.call("GET", "/x/v1/topology")
+        case ShowDrift():
+            return api.call("GET", "/x/v1/drift", {"all": True})
+        case ListChanges():
+            return api.call("GET", "/x/v1/journal", {"limit": MAX_KEPT}, kind=ItemPage).affected_items
+        case ListConfigVersions():
+            return api.call("GET", "/x/v1/config/versions", kind=ItemPage).affected_items
+        case ListTerms() | ShowDrain() | ShowRebalance():
+            return plain(_part_of(api.call("GET", "/x/v1/failover", kind=FailoverReport), question))
+        case DrainNode(node, force):
+            return api.call("PUT", f"/x/v1/nodes/{node}/drain", {"force": force})
+        case UndrainNode(node):
+            return api.call("PUT", f"/x/v1/nodes/{node}/undrain")
+        case PromoteNode(node):
+            return api.call("PUT", f"/x/v1/nodes/{node}/promote")
+        case StepDown():
+            return api.call("PUT", "/x/v1/step-down")
+        case Rebalance(dry_run, tolerance):
+            return api.call("PUT", "/x/v1/rebalance", {"dry_run": dry_run, "tolerance": tolerance})
+        case SendTestAlert(output, node):
+            if not node:
+                raise Refused("name the node that sends with --node")
+            return api.call("PUT", f"/x/v1/nodes/{node}/test-output", {"output": output})
+        case ListJobs():
+            return api.call("GET", "/x/v1/jobs", kind=_JobList).jobs
+        case ShowJob(job, stop):
+            return api.call("PUT", f"/x/v1/jobs/{job}/stop") if stop else api.call("GET", f"/x/v1/jobs/{job}")
+    raise Refused("the API does not offer this command: run it on a node, with --home")
+
+
+def _part_of(report: FailoverReport, question: Question[Any]) -> object:
+    found: object = report.terms
+    if isinstance(question, ShowRebalance):
+        found = report.balance and report.balance.progress
+    elif isinstance(question, ShowDrain):
+        found = next((each.progress for each in report.drains or () if each.node == question.node), None)
+    if found is None:
+        raise Refused("; ".join(report.unknown.values()) or "the node reports no progress")
+    return found
+
+
+def start_job(api: CommandTarget, request: JobRequest) -> JobHeader:
+    """Start a rehearsal, a hunt or a check for silence."""
+    since, until = (
+        datetime.fromtimestamp(max(0, at), UTC).isoformat()
+        for at in (request.period.since, request.period.until)
+    )
+    body: Document = {
+        "since": since,
+        "until": until,
+        "group": request.group or None,
+        "max_alerts_per_day": request.max_alerts_per_day,
+    }
+    match request.task:
+        case HuntTask(indicators=indicators):
+            path, body["indicators"] = "/x/v1/hunts", indicators
+        case RehearsalTask(files=files):
+            path = "/x/v1/rehearsals"
+            body["files"] = {
+                name: None if text is None else text.decode(errors="surrogateescape")
+                for name, text in files.items()
+            }
+        case _:
+            path = "/x/v1/silence-checks"
+    given = {name: value for name, value in body.items() if value is not None}
+    job: JobHeader = api.call("POST", path, body=given, kind=JobHeader)
+    return job

@@ -1,0 +1,90 @@
+"""`garrison man`: writes one page in the man(7) format for each command, from its help texts."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import textwrap
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from garrison.cli.subcommand import all_parsers, subcommands_of
+from garrison.ground import version
+
+ENVIRONMENT = {
+    "GARRISON_HOME": "the default of --home",
+    "GARRISON_CLUSTER": "the default of --cluster",
+    "GARRISON_CA_FILE": "the default of --ca-file",
+    "GARRISON_TOKEN": "a token of the API, in place of the one that garrison login stored",
+    "GARRISON_CONTEXTS": "the file of contexts (default: ~/.config/garrison/contexts.json)",
+    "NO_COLOR": "switches colors off",
+}
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the options of `garrison man`."""
+    parser.add_argument("folder", type=Path, metavar="FOLDER", help="such as /usr/local/share/man/man1")
+
+
+def run(options: argparse.Namespace) -> int:
+    """Write the pages. Their date is SOURCE_DATE_EPOCH if that is set, so that a package can be built again."""
+    epoch = os.environ.get("SOURCE_DATE_EPOCH", "")
+    date = time.strftime("%Y-%m-%d", time.gmtime(int(epoch) if epoch.isdecimal() else None))
+    options.folder.mkdir(parents=True, exist_ok=True)
+    summaries = {options.root_parser: "run and manage a cluster of security-monitoring managers"}
+    for parser in all_parsers(options.root_parser):
+        summaries |= subcommands_of(parser)
+        lines = _page(parser, summaries[parser], date)
+        (options.folder / f"{_name(parser.prog)}.1").write_text("\n".join(lines) + "\n", "utf-8")
+    print(f"{len(summaries)} pages are in {options.folder}")
+    return 0
+
+
+def _page(parser: argparse.ArgumentParser, summary: str, date: str) -> Iterator[str]:
+    name, parent = _name(parser.prog), parser.prog.rpartition(" ")[0]
+    yield f'.TH {name.upper()} 1 {date} "Garrison {version.GARRISON}" "Garrison Manual"'
+    yield from (".nh", ".ad l", ".SH NAME", _text(f"{name} - {summary}"))
+    yield from (
+        ".SH SYNOPSIS",
+        f".B {_text(parser.prog)}",
+        _text(parser.format_usage().partition(parser.prog)[2]),
+    )
+    yield from (".SH DESCRIPTION", _text(parser.description or f"{summary[:1].upper()}{summary[1:]}."))
+    if parser.epilog:
+        yield from (".PP", _text(parser.epilog))
+    if children := subcommands_of(parser):
+        yield ".SH COMMANDS"
+        for child, about in children.items():
+            yield from (".TP", f".BR {_text(_name(child.prog))} (1)", _text(about))
+    yield ".SH OPTIONS"
+    formatter = parser._get_formatter()
+    for action in parser._actions:
+        if action.help and action.help != argparse.SUPPRESS:
+            yield from _item(formatter._format_action_invocation(action), formatter._expand_help(action))
+    if parent:
+        yield from (".SH SEE ALSO", f".BR {_text(_name(parent))} (1)")
+    else:
+        yield ".SH ENVIRONMENT"
+        for variable, about in ENVIRONMENT.items():
+            yield from _item(variable, about)
+
+
+def _name(command: str) -> str:
+    return command.replace(" ", "-")
+
+
+def _item(term: str, about: str) -> tuple[str, ...]:
+    return ".TP", rf"\fB{_escaped(term)}\fR", _text(about)
+
+
+def _escaped(text: str) -> str:
+    return text.translate({ord("\\"): r"\e", ord("-"): r"\-", ord("'"): r"\(aq", ord("~"): r"\(ti"})
+
+
+def _text(text: str) -> str:
+    """Return a paragraph as lines, none of which roff takes for a request."""
+    lines = textwrap.wrap(
+        _escaped(" ".join(text.split())), 76, break_long_words=False, break_on_hyphens=False
+    )
+    return "\n".join(rf"\&{line}" if line.startswith(".") else line for line in lines)

@@ -1,0 +1,69 @@
+"""The contexts of one user: names for the nodes that commands talk to. The file holds tokens, so its mode is 0600.
+
+{"format": 1, "current": "prod", "contexts": {"prod": {"cluster": "https://m1:55000", "token": "..."},
+                                              "lab": {"home": "/srv/lab"}}}
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from msgspec import Struct, field, json
+
+from garrison.ground.errors import PeerError, Refused, StoreError
+from garrison.ground.files import write_atomic
+from garrison.ground.questions import decode, encode
+
+FORMAT = 1
+
+
+class ToolContext(Struct, frozen=True, omit_defaults=True):
+    """A home folder, or the URL of an API with the means to trust it and to log in."""
+
+    home: str = ""
+    cluster: str = ""
+    ca_file: str = ""
+    user: str = ""
+    token: str = ""
+
+
+class ContextFile(Struct):
+    """All contexts by name. `current` is empty when none is chosen."""
+
+    format: int = FORMAT
+    current: str = ""
+    contexts: dict[str, ToolContext] = field(default_factory=dict)
+
+    def named(self, name: str) -> ToolContext:
+        """Return one context; `Refused` lists the known names."""
+        if name not in self.contexts:
+            raise Refused(f"there is no context '{name}'; known: {', '.join(self.contexts) or 'none'}")
+        return self.contexts[name]
+
+
+def contexts_path() -> Path:
+    """Return GARRISON_CONTEXTS, or the place that the XDG Base Directory Specification gives."""
+    folder = os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config")  # noqa: PTH111  never raises
+    return Path(os.environ.get("GARRISON_CONTEXTS") or f"{folder}/garrison/contexts.json")
+
+
+def load_contexts() -> ContextFile:
+    """Return the user's contexts, or none without a file. `StoreError` for a damaged or newer file."""
+    path = contexts_path()
+    if not os.access(path, os.F_OK):  # also in the closed folder of another user, as after sudo
+        return ContextFile()
+    try:
+        found = decode(path.read_bytes(), ContextFile)
+    except PeerError as error:
+        raise StoreError(str(path), f"{error.reason}; correct or delete the file") from error
+    if found.format > FORMAT:
+        raise StoreError(str(path), f"has format {found.format}, which needs a newer release of Garrison")
+    return found
+
+
+def save_contexts(contexts: ContextFile) -> None:
+    """Replace the file."""
+    path = contexts_path()
+    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    write_atomic(path, json.format(encode(contexts)) + b"\n", 0o600)

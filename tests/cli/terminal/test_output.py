@@ -1,0 +1,86 @@
+"""The behavior that all commands share: help, suggestions, errors, questions and closed pipes."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from garrison.cli.main import main
+from garrison.cli.terminal.output import print_table
+
+Capture = pytest.CaptureFixture[str]
+
+
+@pytest.mark.parametrize(
+    ("line", "status", "text"),
+    [
+        ("help", 0, "usage: garrison [-h]"),
+        ("help cluster drain", 0, "the node to empty"),
+        ("cluster config help push", 0, "usage: garrison cluster config push"),
+        ("cluster", 2, "make the named candidate the master"),
+        ("clsuter", 2, "did you mean 'cluster'?"),
+        ("drain m1", 2, "did you mean 'cluster drain'?"),
+        ("cluster config psuh", 2, "did you mean 'push'?"),
+        ("cluster status --jsno", 2, "did you mean '--json'?"),
+        ("outputs zzz", 2, "choose from list, test"),
+    ],
+)
+def test_help_and_suggestions(line: str, status: int, text: str, capsys: Capture) -> None:
+    with pytest.raises(SystemExit) as end:
+        main(line.split())
+    assert end.value.code == status and text in "".join(capsys.readouterr())
+
+
+@pytest.mark.parametrize(
+    "line",
+    ["hunt", "rules test", "restore", "import-keys", "import-home", "check-config", "rehearse --rules",
+     "cluster config push", "context add a --cluster m1 --ca-file"],
+)  # fmt: skip
+def test_a_missing_file_is_named_without_an_error_number(line: str, tmp_path: Path, capsys: Capture) -> None:
+    assert main([*line.split(), str(tmp_path / "nope")]) != 0
+    said = "".join(capsys.readouterr())
+    assert str(tmp_path / "nope") in said and "Errno" not in said
+
+
+@pytest.mark.parametrize("line", ["main context list", "control info"])
+def test_a_closed_pipe_ends_a_tool_silently(line: str) -> None:
+    reader, writer = os.pipe()
+    os.close(reader)
+    done = subprocess.run(
+        [sys.executable, "-m", *f"garrison.cli.{line}".split()], stdout=writer, stderr=subprocess.PIPE
+    )
+    os.close(writer)
+    assert (done.returncode, done.stderr) == (141, b"")
+
+
+@pytest.mark.parametrize("command", ["promote m2", "drain m2", "step-down"])
+@pytest.mark.parametrize(
+    ("option", "answer", "goes_on"), [("", "", False), ("", "y", True), ("--yes", "n", True)]
+)
+def test_a_terminal_is_asked_before_a_move(
+    command: str,
+    option: str,
+    answer: str,
+    goes_on: bool,
+    tmp_path: Path,
+    capsys: Capture,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    ours, theirs = os.openpty()
+    os.write(ours, f"{answer}\n".encode())
+    with os.fdopen(ours), os.fdopen(theirs) as terminal:
+        monkeypatch.setattr("sys.stdin", terminal)
+        assert main(f"cluster {command} {option} --home {tmp_path}".split()) == 1
+    said = capsys.readouterr().err
+    assert (f"(cluster of {tmp_path})? [y/N]" in said) == (not option)
+    assert ("is not a home folder" if goes_on else "nothing was changed") in said
+
+
+def test_a_table_holds_no_terminal_code(capsys: Capture) -> None:
+    print_table(["a", "b", "c"], [[0, None, "x\x1b[2J\ny"]])
+    header, row = capsys.readouterr().out.splitlines()
+    assert header == "A  B  C" and row.startswith("0  -  x") and row.isprintable()
