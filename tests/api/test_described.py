@@ -117,3 +117,18 @@ def test_expressions_are_those_of_the_standard() -> None:
         assert "\\" not in _ESCAPED.sub("", pattern) and "(?P" not in pattern and "(?i" not in pattern, (
             pattern
         )
+
+
+@pytest.mark.parametrize(
+    ("path", "types"),
+    [
+        ("/agents", [JSON]),
+        ("/rules/files/{filename}", [JSON, "application/xml"]),
+        ("/lists/files/{filename}", [JSON, "text/plain"]),
+        ("/security/user/authenticate", [JSON, "text/plain"]),
+        ("/x/v1/files/versions/{digest}", ["application/octet-stream"]),
+        ("/metrics", ["text/plain"]),
+    ],
+)
+def test_content_types(path: str, types: list[str]) -> None:
+    assert list(PATHS[path]["get"]["responses"]["200"]["content"]) == types

@@ -67,6 +67,7 @@ VALUES = {
     "rule:id": "100",
 }
 OTHERS = {
+    "file_path": "agent.wpk",
     "output": "mail",
     "component": "com",
     "configuration": "cluster",

@@ -7,14 +7,16 @@ from typing import Any
 
 from garrison.api.agents.lost_views import lost_agents
 from garrison.api.agents.routes import AGENTS, agent_routes, group_routes
+from garrison.api.agents.upgrade_views import upgrade_routes
 from garrison.api.alerts.ingest_views import ingest_route
 from garrison.api.alerts.routes import alert_routes
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply
 from garrison.api.http.openapi import description
 from garrison.api.http.parameters import BodyMember, listing
-from garrison.api.http.routes import JSON, Body, Call, Handler, Route, route
+from garrison.api.http.routes import JSON, TEXT, Body, Call, Handler, Route, route
 from garrison.api.http.unbuilt_routes import unbuilt_routes
+from garrison.api.mitre.views import mitre_routes
 from garrison.api.nodes import node_views
 from garrison.api.nodes.cluster_routes import cluster_routes
 from garrison.api.nodes.node_routes import node_routes
@@ -36,7 +38,9 @@ def all_routes() -> tuple[Route, ...]:
     found += security_routes(every)
     found += node_routes()
     found += agent_routes()
+    found += upgrade_routes()
     found += group_routes()
+    found += mitre_routes()
     found += ruleset_routes()
     found.append(ingest_route())
     found += _own_routes(every)
@@ -79,7 +83,12 @@ def _describer(all_routes: Callable[[], Iterable[Route]]) -> Handler:
 
 def _monitoring_routes() -> list[Route]:
     read = "manager:read"
-    metrics: dict[str, Any] = {"is_open_locally": True, "is_metrics": True, "has_time_limit": False}
+    metrics: dict[str, Any] = {
+        "is_open_locally": True,
+        "is_metrics": True,
+        "has_time_limit": False,
+        "content_types": (TEXT,),
+    }
     return [
         route("GET /metrics", read, "metrics for Prometheus", **metrics),
         route("GET /x/v1/metrics", read, "metrics for Prometheus", **metrics),

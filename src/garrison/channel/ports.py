@@ -5,10 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple, Protocol
+from typing import Annotated, NamedTuple, Protocol
+
+from msgspec import Meta, Struct
 
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
+from garrison.ground.questions import Count
 from garrison.registry.model import Agent
 from garrison.wire.counters import Counters
 from garrison.wire.keepalive import Keepalive
@@ -25,6 +28,17 @@ class AgentEvent(NamedTuple):
     location: bytes
     text: bytes
     received_at: float
+
+
+class AgentTraffic(Struct, frozen=True):
+    """The numbers of messages that one connection of an agent has sent. `since` is seconds since 1970."""
+
+    since: Annotated[int, Meta(ge=0, lt=1 << 36)] = 0
+    event: Count = 0
+    keepalive: Count = 0
+    request: Count = 0
+    shutdown: Count = 0
+    startup: Count = 0
 
 
 class AgentKeys(Protocol):

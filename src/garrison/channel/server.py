@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 
 from garrison.channel.listen_server import AgentPort
-from garrison.channel.ports import AgentServerDependencies
+from garrison.channel.ports import AgentServerDependencies, AgentTraffic
 from garrison.channel.request_client import CANNOT_SEND
 from garrison.channel.session_server import SessionDriver
 from garrison.config.model import InternalOptions, RemoteConfig
@@ -163,6 +163,11 @@ class AgentServer:
         if peer is None or not peer.session.is_greeted:
             return CANNOT_SEND
         return await self.driver.requests.ask(identity, peer.send, target, payload, is_udp=peer.is_udp)
+
+    async def traffic(self, identity: str) -> AgentTraffic | None:
+        """The numbers of messages on the agent's connection; None without one."""
+        peer = self.driver.connections.holder(identity)
+        return None if peer is None else peer.session.messages.traffic()
 
     def last_pair(self, identity: str) -> Counters | None:
         """The agent's last pair of counters, where they are checked."""

@@ -9,6 +9,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from garrison.channel.ports import AgentTraffic
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.control.delivery_client import Delivery
 from garrison.cluster.questions.agents import (
@@ -28,6 +29,8 @@ from garrison.cluster.questions.agents import (
     ScanAgents,
     SendToOwnAgents,
     SentToAgents,
+    ShowAgentTraffic,
+    ShowOwnAgentTraffic,
     agent_id,
 )
 from garrison.fabric.dispatcher import handler
@@ -114,13 +117,27 @@ class AgentOrderCommands:
     @handler
     async def _request_agent(self, asked: AskAgent) -> RelayedReply:
         identity = agent_id(asked.id)
+        request = AskOwnAgent(identity, asked.target, asked.payload)
+        return await self._deps.dispatcher.ask(self._node_of(identity), request)
+
+    def _node_of(self, identity: str) -> str:
         self._deps.agent(identity)
         status = self._deps.status_table.get(identity)
         if status is None or not status.is_live or not status.node:
             raise Refused("Agent is not active", 1707)
-        return await self._deps.dispatcher.ask(
-            status.node, AskOwnAgent(identity, asked.target, asked.payload)
-        )
+        return status.node
+
+    @handler
+    async def _traffic(self, asked: ShowAgentTraffic) -> AgentTraffic:
+        identity = agent_id(asked.id)
+        return await self._deps.dispatcher.ask(self._node_of(identity), ShowOwnAgentTraffic(identity))
+
+    @handler
+    async def _own_traffic(self, asked: ShowOwnAgentTraffic) -> AgentTraffic:
+        agents = self._deps.agents
+        if agents is None or (traffic := await agents.traffic(agent_id(asked.id))) is None:
+            raise Refused("Agent is not active", 1707)
+        return traffic
 
     @handler
     async def _send_request(self, asked: AskOwnAgent) -> RelayedReply:

@@ -17,6 +17,7 @@ from msgspec import Meta, Struct
 
 from garrison.alerts.response import ResponseOrder as ResponseOrder
 from garrison.alerts.tally import AlertCounts
+from garrison.channel.ports import AgentTraffic
 from garrison.config.model import InternalOptions, ManagerConfig, RemoteConfig
 from garrison.ground.errors import PeerError
 from garrison.registry.model import Agent
@@ -120,6 +121,18 @@ class LastCounters(Message, frozen=True):
     """The agent's last counters; None when there are none."""
 
     pair: Counters | None
+
+
+class ReadTraffic(Message, frozen=True):
+    """Read the numbers of the agent's messages. Answer: `CountedTraffic`."""
+
+    identity: Id
+
+
+class CountedTraffic(Message, frozen=True):
+    """The result of `AgentServer.traffic`."""
+
+    traffic: AgentTraffic | None
 
 
 # -- reports of acceptors
@@ -371,9 +384,10 @@ Question = (
     | SendControl
     | RequestFromAgent
     | ReadLastCounters
+    | ReadTraffic
     | Reload
 )
-Value = LookedUpAgent | Claimed | LastCounters | Reloaded | bool | bytes | None
+Value = LookedUpAgent | Claimed | LastCounters | CountedTraffic | Reloaded | bool | bytes | None
 
 
 class AskChild(Message, frozen=True):

@@ -245,6 +245,8 @@ def test_orders_and_questions_reach_the_acceptor_that_has_the_agent(tmp_path: Pa
             assert isinstance(question, control.AgentRequest) and question.payload == b"getstate"
             agent.send(control.encode_answer(question.counter, b"ok \xff yes"))
             assert await asking == b"ok \xff yes"
+            traffic = await hub.acceptor_pool.traffic("001")
+            assert traffic is not None and (traffic.startup, traffic.request, traffic.event) == (1, 1, 0)
             agent.close()
             await until(lambda: hub.at("001") is None)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from contextlib import nullcontext
 from typing import Any
 
 from msgspec.structs import replace
@@ -15,9 +16,9 @@ from garrison.api.agents.views import all_rows, facts_of, required_row, selected
 from garrison.api.http import envelope
 from garrison.api.http.envelope import Failures, result_texts
 from garrison.api.http.errors import ApiError, failure, malformed
-from garrison.api.http.formats import version_of
+from garrison.api.http.formats import moment, version_of
 from garrison.api.http.routes import Call
-from garrison.api.nodes.statistics import DAEMONS
+from garrison.api.nodes.statistics import DAEMONS, agent_metrics
 from garrison.api.ports import Api
 from garrison.api.questions import ShowDaemonFigures, ShowLiveConfiguration
 from garrison.cluster.journal.entries import ORDER_KINDS, response_of
@@ -27,6 +28,8 @@ from garrison.cluster.questions.agents import (
     OrderToAgents,
     ReconnectAgents,
     RestartAgents,
+    ScanAgents,
+    ShowAgentTraffic,
 )
 from garrison.ground.batches import batched
 from garrison.ground.errors import FabricError, Refused
@@ -88,6 +91,11 @@ async def reconnect_many(call: Call, api: Api) -> Answer:
     return await _send_to_many(call, api, ReconnectAgents(), "agent:reconnect")
 
 
+async def scan(action: str, call: Call, api: Api) -> Answer:
+    """Start a scan on several or all agents. One order starts both file integrity and rootcheck."""
+    return await _send_to_many(call, api, ScanAgents(), action)
+
+
 async def _send_to_many(call: Call, api: Api, order: OrderToAgents, action: str) -> Answer:
     given, failures = call["agents_list"], Failures()
     rows = selected(call, api, action, given, failures)
@@ -105,7 +113,8 @@ async def _send(
             active.append(row.agent.id)
         else:
             failures.add(row.agent.id, 1703 if row.is_manager else 1707)
-    async with recorded(call, api, ORDER_KINDS[type(order)], response_of(order)) as done:
+    kind = ORDER_KINDS.get(type(order))  # a scan changes nothing, so the journal has no entry for it
+    async with recorded(call, api, kind, response_of(order)) if kind else nullcontext(list[str]()) as done:
         for some in batched(active, MAX_AGENTS_PER_COMMAND):
             answer = await api.cluster.do(replace(order, ids=some), call.who, is_noted=False)
             reached = set(answer.reached)
@@ -261,3 +270,25 @@ async def _own_collector_statistics(api: Api) -> Answer:
         "global": {"start": began, "end": now, "files": []},
         "interval": {"start": now, "end": now, "files": []},
     }
+
+
+async def daemon_stats(call: Call, api: Api) -> Answer:
+    """The numbers of messages that the agent's node has received on its present connection. Codes 1701, 1703, 1707."""
+    identity, failures, items = call["agent_id"], Failures(), []
+    for row in selected(call, api, "agent:read", [identity], failures):
+        if row.is_manager or row.state != "active":
+            failures.add(identity, 1703 if row.is_manager else 1707)
+            continue
+        try:
+            traffic = await api.cluster.do(ShowAgentTraffic(identity), call.who)
+        except (FabricError, Refused) as error:
+            failures.add(identity, 1707, f"node {row.status.node} has no figures of the agent: {error}")
+            continue
+        for name in dict.fromkeys(call["daemons_list"]):
+            agent = {
+                "id": int(identity),
+                "uptime": moment(traffic.since),
+                "metrics": agent_metrics(traffic)[name],
+            }
+            items.append({"name": name, "timestamp": moment(call.at.timestamp()), "agents": [agent]})
+    return envelope.list_result(items, failures, result_texts("statistics", "were returned"))

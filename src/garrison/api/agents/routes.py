@@ -10,7 +10,8 @@ from garrison.api.agents import filters, group_views, items, views
 from garrison.api.agents.group_items import HASHES
 from garrison.api.http import formats
 from garrison.api.http.parameters import BodyMember, Parameter, Q, flag, listing
-from garrison.api.http.routes import XML, Body, Route, route
+from garrison.api.http.routes import RESULT, TEXT, XML, Body, Route, route
+from garrison.api.nodes.statistics import AGENT_DAEMONS
 
 AGENT = Parameter(name="agent_id", form=formats.AGENT_ID, required=True)
 GROUP = Parameter(name="group_id", form=formats.GROUP, required=True)
@@ -170,6 +171,7 @@ def _membership_routes() -> list[Route]:
 
 
 def _command_routes() -> list[Route]:
+    daemons = Parameter(name="daemons_list", choices=AGENT_DAEMONS, is_list=True, default=AGENT_DAEMONS)
     stats = Parameter(name="component", choices=("agent", "logcollector"), required=True)
     return [
         route("PUT /agents/restart", "agent:restart", "restart agents", orders.restart_many, query=[AGENTS]),
@@ -219,6 +221,14 @@ def _command_routes() -> list[Route]:
             "statistics of an agent",
             orders.component_stats,
             path=[AGENT, stats],
+        ),
+        route(
+            "GET /agents/{agent_id}/daemons/stats",
+            "agent:read",
+            "messages of an agent's present connection",
+            orders.daemon_stats,
+            path=[AGENT],
+            query=[daemons],
         ),
     ]
 
@@ -272,5 +282,6 @@ def group_routes() -> list[Route]:
             group_views.file,
             path=[GROUP, name],
             query=[kinds, RAW],
+            content_types=(RESULT, TEXT),
         ),
     ]

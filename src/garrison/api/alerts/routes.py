@@ -7,8 +7,8 @@ from functools import partial
 from garrison.api.alerts import events as alert_events
 from garrison.api.alerts import views
 from garrison.api.alerts.filter import FIELDS, FILTERS, TIMES
-from garrison.api.http.parameters import Parameter
-from garrison.api.http.routes import Route, route
+from garrison.api.http.parameters import WAIT, Parameter
+from garrison.api.http.routes import RESULT, Route, route
 from garrison.history.segments import KINDS
 from garrison.search.export_client import FORMATS
 from garrison.search.messages import MAX_BUCKETS, MAX_HITS, MAX_LINES, MAX_ROWS
@@ -19,9 +19,6 @@ PAGE = (
 )
 BUCKETS = Parameter(
     name="buckets", default=60, minimum=1, maximum=MAX_BUCKETS, about="time spans of equal length"
-)
-WAIT = Parameter(
-    name="wait_for_complete", is_flag=True, default=False, about="without effect: a node searches for 20 s"
 )
 COUNT = (
     Parameter(name="by", form=FIELDS, default="rule.id", about="up to four fields: user.name,source.ip"),
@@ -52,7 +49,7 @@ def alert_routes() -> list[Route]:
                 about.format(kind),
                 partial(view, kind),
                 query=[*TIMES, *FILTERS, *more, WAIT],
-                content_types=tuple(FORMATS.values()) if view is views.export else (),
+                content_types=tuple(FORMATS.values()) if view is views.export else (RESULT,),
                 has_time_limit=False,
             )
             for kind in KINDS

@@ -116,6 +116,7 @@ _TABLE = """
 1804 400 the list cannot be read
 1805 400 a list of that name exists in a folder below
 1806 400 the list could not be written
+1813 - the agent has no upgrade task
 1823 400 the version is above the manager's
 1905 - the file exists and is not to be overwritten
 1906 - the file does not exist

@@ -52,7 +52,7 @@ class ListShape(Generic[T]):
     """The description of a list's items. `read` returns a field of an item, `build` the JSON object.
 
     `select` always keeps the field `ident`; `order` is the default sort. Items of a database list come in the order
-    of their `ident`, which is a number.
+    of their `ident`.
     """
 
     fields: Fields
@@ -208,7 +208,7 @@ def _rows_by_number(items: Sequence[T], node: Condition, shape: ListShape[T]) ->
     if not shape.is_database or not isinstance(node, Clause) or node.field != shape.ident:
         return None
     wanted = query_match.number_of(node.value)
-    if wanted is None or node.op == "~":
+    if wanted is None or node.op == "~" or shape.fields[node.field] is not FieldKind.NUMBER:
         return None
 
     def number(item: T) -> float:

@@ -11,7 +11,7 @@ from typing import Any
 
 from garrison.api.http.codes import TITLES
 from garrison.api.http.parameters import BodyMember, Parameter
-from garrison.api.http.routes import JSON, XML, Body, Route
+from garrison.api.http.routes import JSON, RESULT, Body, Route
 from garrison.ground import version
 
 Tree = dict[str, Any]
@@ -153,17 +153,17 @@ def statuses(route: Route) -> list[int]:
     return sorted(found)
 
 
+def _content(content_type: str) -> tuple[str, Tree]:
+    if content_type == RESULT:
+        return JSON, {"schema": {"$ref": "#/components/schemas/Result"}}
+    return content_type.partition(";")[0], {}
+
+
 def _responses(route: Route) -> Tree:
     found: Tree = {}
     for status in statuses(route):
         if status < 300:
-            content = {"application/json": {"schema": {"$ref": "#/components/schemas/Result"}}}
-            if any(each.name == "raw" for each in route.query):
-                content["text/plain"] = content[XML] = {"schema": {"type": "string"}}
-            if route.content_types:
-                content = {each.partition(";")[0]: {} for each in route.content_types}
-            if route.is_metrics:
-                content = {"text/plain": {"schema": {"type": "string"}}}
+            content = dict(map(_content, route.content_types))
             found[str(status)] = {"description": "done", "content": content}
         else:
             problem = {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}

@@ -15,6 +15,9 @@ from garrison.api.security.accounts_serve import Caller
 from garrison.api.security.rights import Rights
 
 JSON, OCTETS, XML = "application/json", "application/octet-stream", "application/xml"
+TEXT = "text/plain"
+RESULT = "result"
+"""Stands among content types for the usual JSON envelope."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -74,8 +77,8 @@ class Route:
     query: tuple[Parameter, ...] = ()
     body: Body | None = None
     status: int = 200
-    content_types: tuple[str, ...] = ()
-    """The content types of an answer without the usual JSON envelope."""
+    content_types: tuple[str, ...] = (RESULT,)
+    """The content types of a successful answer."""
 
     is_deprecated: bool = False
     is_experimental: bool = False

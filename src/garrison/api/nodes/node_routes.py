@@ -5,7 +5,7 @@ from __future__ import annotations
 from garrison.api.agents.routes import COMPONENT, CONFIGURATION, NODE, RAW
 from garrison.api.http import formats
 from garrison.api.http.parameters import Parameter, flag, listing
-from garrison.api.http.routes import OCTETS, Body, Handler, Route, route
+from garrison.api.http.routes import OCTETS, RESULT, XML, Body, Handler, Route, route
 from garrison.api.nodes import log_lines, node_list_views
 from garrison.api.nodes import node_views as views
 from garrison.api.nodes.node_views import ask_node, ask_this_node
@@ -61,6 +61,7 @@ def node_routes() -> list[Route]:
     found = [route("GET /", "", "who answers", views.root, has_time_limit=False)]
     for end, question, query, what, is_old in _NODE_QUERIES:
         more = [flag("distinct")] if end == "configuration" else []
+        types = (RESULT, XML) if RAW in query else (RESULT,)
         found.append(
             route(
                 f"GET /manager/{end}",
@@ -68,6 +69,7 @@ def node_routes() -> list[Route]:
                 f"{what} of this node",
                 ask_this_node(question, what),
                 query=[*query, *more],
+                content_types=types,
                 is_deprecated=is_old,
             )
         )
@@ -79,6 +81,7 @@ def node_routes() -> list[Route]:
                 ask_node(question, what),
                 path=[NODE],
                 query=query,
+                content_types=types,
                 is_deprecated=is_old,
             )
         )

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from typing import Any
 
+from garrison.channel.ports import AgentTraffic
 from garrison.cluster.questions.nodes import OwnStatus
 
 MAX_HOURS = 24 * 15
@@ -124,6 +125,7 @@ def analysisd_stats(figures: OwnStatus) -> dict[str, float]:
 
 
 DAEMONS = ("wazuh-remoted", "wazuh-analysisd", "wazuh-db")
+AGENT_DAEMONS = DAEMONS[:2]
 
 
 def daemon_stats(figures: OwnStatus, started: str, at: str) -> list[dict[str, Any]]:
@@ -142,3 +144,18 @@ def daemon_stats(figures: OwnStatus, started: str, at: str) -> list[dict[str, An
         {"name": name, "timestamp": at, "uptime": started, "metrics": each}
         for name, each in zip(DAEMONS, metrics, strict=True)
     ]
+
+
+def agent_metrics(traffic: AgentTraffic) -> dict[str, dict[str, Any]]:
+    """The share of one agent in the figures of each of AGENT_DAEMONS, as far as a node counts it."""
+    control = {
+        "keepalive": traffic.keepalive,
+        "request": traffic.request,
+        "shutdown": traffic.shutdown,
+        "startup": traffic.startup,
+    }
+    received = {"control": sum(control.values()), "control_breakdown": control, "event": traffic.event}
+    return {
+        "wazuh-remoted": {"messages": {"received_breakdown": received}},
+        "wazuh-analysisd": {"events": {"processed": traffic.event}},
+    }

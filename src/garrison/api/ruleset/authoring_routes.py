@@ -124,7 +124,15 @@ def _versions() -> list[Route]:
             version_views.versions,
             query=[SHARED, *listing()],
         ),
-        route(f"GET {one}", "", "one of its versions", version_views.version, path=[DIGEST], query=[SHARED]),
+        route(
+            f"GET {one}",
+            "",
+            "one of its versions",
+            version_views.version,
+            path=[DIGEST],
+            query=[SHARED],
+            content_types=(OCTETS,),
+        ),
         route(
             f"PUT {one}/restore",
             "",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from garrison.api.http import formats
 from garrison.api.http.formats import ValueFormat
 from garrison.api.http.parameters import BodyMember, Parameter, flag, listing
-from garrison.api.http.routes import OCTETS, Body, Route, route
+from garrison.api.http.routes import OCTETS, RESULT, TEXT, XML, Body, Route, route
 from garrison.api.ruleset import file_views, logtest_views, views
 from garrison.api.ruleset.views import DECODERS, LISTS, RULES, FileFamily
 
@@ -111,6 +111,7 @@ def _file(family: FileFamily, form: ValueFormat) -> list[Route]:
             file_views.file_reader(family),
             path=name,
             query=[RAW, *folder],
+            content_types=(RESULT, TEXT if family is LISTS else XML),
         ),
         route(
             f"PUT {where}",

@@ -9,7 +9,7 @@ from typing import Any, Literal
 from garrison.api.http import formats
 from garrison.api.http.application_serve import LOG_IN, MAX_CONTEXT_BYTES, RUN_AS
 from garrison.api.http.parameters import BodyMember, Parameter, flag, listing
-from garrison.api.http.routes import Body, Call, Route, route
+from garrison.api.http.routes import RESULT, TEXT, Body, Call, Route, route
 from garrison.api.ports import Api
 from garrison.api.security import link_views, session_views, views
 from garrison.api.security.change import Kind
@@ -56,18 +56,11 @@ def _session_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
             BodyMember(name="rbac_mode", choices=("white", "black")),
         )
     )
+    token: dict[str, Any] = {"query": [RAW], "content_types": (RESULT, TEXT), "has_time_limit": False}
     return [
-        route(f"POST {LOG_IN}", "", "log in", _never, query=[RAW], has_time_limit=False),
-        route(f"GET {LOG_IN}", "", "log in", _never, query=[RAW], has_time_limit=False, is_deprecated=True),
-        route(
-            f"POST {RUN_AS}",
-            "",
-            "log in with a context",
-            _never,
-            query=[RAW],
-            has_time_limit=False,
-            body=context_body,
-        ),
+        route(f"POST {LOG_IN}", "", "log in", _never, **token),
+        route(f"GET {LOG_IN}", "", "log in", _never, is_deprecated=True, **token),
+        route(f"POST {RUN_AS}", "", "log in with a context", _never, body=context_body, **token),
         route(f"DELETE {LOG_IN}", "", "end my sessions", session_views.log_out),
         route("PUT /security/user/revoke", "security:revoke", "end all sessions", session_views.revoke),
         route("GET /security/users/me", "", "the caller", session_views.me),

@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 from dataclasses import dataclass
 
-from garrison.channel.ports import AgentEvent
+from garrison.channel.ports import AgentEvent, AgentTraffic
 from garrison.channel.protocol.effects import (
     AdmitAgent,
     AgentEnded,
@@ -49,10 +49,24 @@ class Rules:
 class MessageReader:
     """Reads the messages of one session."""
 
-    __slots__ = ("_early_keepalive", "_events", "_keepalive", "_keepalive_hash", "_rules")
+    __slots__ = (
+        "_early_keepalive",
+        "_event_count",
+        "_events",
+        "_keepalive",
+        "_keepalive_count",
+        "_keepalive_hash",
+        "_request_count",
+        "_rules",
+        "_shutdown_count",
+        "_since",
+        "_startup_count",
+    )
 
     def __init__(self, rules: Rules) -> None:
         self._rules = rules
+        self._since = self._event_count = self._keepalive_count = 0
+        self._request_count = self._shutdown_count = self._startup_count = 0
         self._events: list[AgentEvent] = []
         self._keepalive: Keepalive | None = None
         self._keepalive_hash = 0
@@ -62,6 +76,7 @@ class MessageReader:
     def read(self, agent: Agent, message: bytes, at: float, *, is_greeted: bool) -> list[Effect]:
         """The effects of a message; empty for an event, which `take_events` returns."""
         if control.is_control(message):
+            self._since = self._since or int(at)
             return self.take_events() + self._read_control(agent, message, is_greeted=is_greeted)
         try:
             event = decode_event(message)
@@ -76,7 +91,13 @@ class MessageReader:
         if not self._events:
             return []
         events, self._events = self._events, []
+        self._event_count += len(events)
         return [Deliver(tuple(events))]
+
+    def traffic(self) -> AgentTraffic:
+        """The numbers of messages that were read."""
+        controls = self._keepalive_count, self._request_count, self._shutdown_count, self._startup_count
+        return AgentTraffic(self._since, self._event_count, *controls)
 
     def greeting(self, agent: Agent) -> Effect:
         """The answer to an admitted agent, or its early keepalive, which is answered too."""
@@ -85,19 +106,25 @@ class MessageReader:
 
     def _read_control(self, agent: Agent, message: bytes, *, is_greeted: bool) -> list[Effect]:
         if is_greeted and self._keepalive is not None and hash(message) == self._keepalive_hash:
+            self._keepalive_count += 1
             return [KeepaliveReceived(agent, self._keepalive)]  # agents repeat the same keepalive for days
         match control.decode_from_agent(message):
             case control.Startup() as startup:
+                self._startup_count += 1
                 return self._read_startup(agent, startup)
             case Keepalive() as keepalive if is_greeted:
+                self._keepalive_count += 1
                 self._keepalive, self._keepalive_hash = keepalive, hash(message)
                 return [KeepaliveReceived(agent, keepalive)]
             case Keepalive() as keepalive:
+                self._keepalive_count += 1
                 self._early_keepalive = keepalive
                 return [AdmitAgent(agent, None, is_hello=False)]
             case control.Shutdown():
+                self._shutdown_count += 1
                 return [AgentEnded(agent)]
             case control.AgentAnswer(counter=counter, body=body):
+                self._request_count += 1
                 return [Answered(agent, counter, body)]
             case control.UnknownControl(text=text):
                 shown = printable(text, 60)

@@ -87,7 +87,7 @@ class ChannelSession:
     _key: ChannelKey | None = field(default=None, init=False)
     _prefix: bytes = field(default=b"", init=False)
     _reader: FrameReader = field(default_factory=FrameReader, init=False)
-    _messages: MessageReader = field(init=False)
+    messages: MessageReader = field(init=False)
     _backlog: list[bytes] = field(default_factory=list, init=False)
     _first: int = field(default=0, init=False)
     """Index of the first message in `_backlog` that is not processed."""
@@ -102,7 +102,7 @@ class ChannelSession:
     _foreign: str = field(default="", init=False)
 
     def __post_init__(self) -> None:
-        self._messages = MessageReader(self._rules)
+        self.messages = MessageReader(self._rules)
 
     @property
     def key(self) -> ChannelKey:
@@ -192,7 +192,7 @@ class ChannelSession:
         ):
             self._first = place = place + 1
             effects += self._read_envelope(backlog[place - 1], now, at)
-        effects += self._messages.take_events()
+        effects += self.messages.take_events()
         if self.closed or place >= len(backlog):
             self._backlog, self._first, self._queued_bytes = [], 0, 0
         elif self.is_waiting:
@@ -263,7 +263,7 @@ class ChannelSession:
     def greeted(self, ok: bool, now: float, at: float) -> list[Effect]:
         """The answer to `AdmitAgent`."""
         assert self._waiting is _Waiting.GREETED and self.agent is not None
-        greeting = self._messages.greeting(self.agent)
+        greeting = self.messages.greeting(self.agent)
         self._waiting = _Waiting.NOTHING
         if not ok:
             return self._refuse_second(self.agent, ELSEWHERE)
@@ -346,7 +346,7 @@ class ChannelSession:
         return [Bind(agent)]
 
     def _read_message(self, agent: Agent, opened: OpenedMessage, at: float) -> list[Effect]:
-        effects = self._messages.read(agent, opened.message, at, is_greeted=self.is_greeted)
+        effects = self.messages.read(agent, opened.message, at, is_greeted=self.is_greeted)
         if effects:
             match effects[-1]:
                 case AdmitAgent():
@@ -359,7 +359,7 @@ class ChannelSession:
 
     def _end(self, *lines: ChannelLogLine, is_undecrypted: bool = False) -> list[Effect]:
         """Delivers the events so far, logs the reason, and closes the connection. A UDP session goes on."""
-        effects = [*self._messages.take_events(), *lines]
+        effects = [*self.messages.take_events(), *lines]
         if self._rules.is_udp:
             return effects
         if is_undecrypted:

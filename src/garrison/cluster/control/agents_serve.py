@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Protocol
 
+from garrison.channel.ports import AgentTraffic
 from garrison.ground.tasks import Stop
 from garrison.registry.model import Agent
 
@@ -45,3 +46,5 @@ class ConnectedAgents(Protocol):
     async def order(self, identity: str, message: bytes) -> bool: ...
 
     async def send_request(self, identity: str, target: str, payload: bytes | None) -> bytes: ...
+
+    async def traffic(self, identity: str) -> AgentTraffic | None: ...

@@ -7,6 +7,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct, field
 
+from garrison.channel.ports import AgentTraffic
 from garrison.ground.errors import Refused
 from garrison.ground.questions import Acknowledged, Document, PlainNames, Question, Via, row, text_limit
 
@@ -193,6 +194,18 @@ class AskAgent(Question[RelayedReply], frozen=True):
 @row("send_request", Via.CALL, REQUEST_WITHIN_S)
 class AskOwnAgent(AskAgent, frozen=True):
     """Send the request to an agent that is connected to the asked node."""
+
+
+@row("agent_traffic", Via.SOCKET)
+class ShowAgentTraffic(Question[AgentTraffic], frozen=True):
+    """Return the numbers of messages on the present connection of an agent, on any node."""
+
+    id: AgentId
+
+
+@row("own_agent_traffic", Via.CALL)
+class ShowOwnAgentTraffic(ShowAgentTraffic, frozen=True):
+    """Return the same for an agent that is connected to the asked node."""
 
 
 class SentToAgents(Struct, frozen=True):

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from garrison.channel.listen_server import max_agents, max_connections, open_socket
-from garrison.channel.ports import AgentServerDependencies
+from garrison.channel.ports import AgentServerDependencies, AgentTraffic
 from garrison.channel.request_client import CANNOT_SEND
 from garrison.cluster.questions.nodes import ProcessStatus
 from garrison.config.home import Home
@@ -151,14 +151,7 @@ class AcceptorPool:
         )
         self._events.ended(acceptor)
         acceptor.figures = NO_FIGURES
-        self._opened(acceptor, False)
-
-    def _opened(self, acceptor: AcceptorHandle, is_open: bool) -> None:
-        acceptor.is_open = is_open
-        if all(each.is_open for each in self._acceptors):
-            self.listening.set()
-        elif not any(each.is_open for each in self._acceptors):
-            self.listening.clear()
+        self._receive(acceptor, messages.ChildReady(False))
 
     def _receive(self, acceptor: AcceptorHandle, message: Message) -> None:
         statuses = self._deps.statuses
@@ -190,7 +183,11 @@ class AcceptorPool:
             case messages.HelloRefused(identity=identity, code=code):
                 statuses.record_refusal(identity, code)
             case messages.ChildReady(is_open=is_open):
-                self._opened(acceptor, is_open)
+                acceptor.is_open = is_open
+                if all(each.is_open for each in self._acceptors):
+                    self.listening.set()
+                elif not any(each.is_open for each in self._acceptors):
+                    self.listening.clear()
             case _:
                 raise PeerError("a message that acceptors do not send")
 
@@ -274,6 +271,13 @@ class AcceptorPool:
         except ProcessAway:
             return CANNOT_SEND
         return answer if isinstance(answer, bytes) else CANNOT_SEND
+
+    async def traffic(self, identity: str) -> AgentTraffic | None:
+        holder = self._claims.holder(identity)
+        answer = holder is not None and await self._acceptors[holder].ask(
+            messages.ReadTraffic(identity), None
+        )
+        return answer.traffic if isinstance(answer, messages.CountedTraffic) else None
 
     def rows(self) -> list[ProcessStatus]:
         """The state of each acceptor, for operators."""

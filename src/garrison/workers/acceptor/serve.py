@@ -185,6 +185,8 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
                 return await server.order(identity, message)
             case RequestFromAgent(identity=identity, target=target, payload=payload):
                 return await server.send_request(identity, target, payload)
+            case messages.ReadTraffic(identity=identity):
+                return messages.CountedTraffic(await server.traffic(identity))
             case ReadLastCounters(identity=identity):
                 return LastCounters(server.last_pair(identity))
         raise PeerError("a question that acceptors do not know")

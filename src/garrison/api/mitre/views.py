@@ -1,0 +1,67 @@
+"""The operations under /mitre. Source: spec/api.md 2.11; the fields are those of 4.14.7."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from garrison.api.http import envelope, formats
+from garrison.api.http.listing import ListShape, list_page
+from garrison.api.http.parameters import Parameter, list_options, listing
+from garrison.api.http.query import FieldKind
+from garrison.api.http.routes import Call, Route, route
+from garrison.api.mitre.catalog_load import attack_catalog
+from garrison.api.ports import Api
+from garrison.ground.questions import Document
+
+_REFERENCE = "id source external_id url description"
+_OBJECT = f"{_REFERENCE} name created_time modified_time references"
+_VERSIONED = f"{_OBJECT} mitre_version revoked_by deprecated"
+FIELDS = {
+    "metadata": "key value",
+    "groups": f"{_VERSIONED} software techniques",
+    "mitigations": f"{_VERSIONED} techniques",
+    "references": f"{_REFERENCE} type",
+    "software": f"{_VERSIONED} groups techniques",
+    "tactics": f"{_OBJECT} short_name techniques",
+    "techniques": f"{_VERSIONED} mitre_detection network_requirements remote_support subtechnique_of "
+    "tactics mitigations software groups",
+}
+_KINDS = (
+    dict.fromkeys(FIELDS, FieldKind.MANY)
+    | dict.fromkeys(("created_time", "modified_time"), FieldKind.DATE)
+    | dict.fromkeys(("deprecated", "network_requirements", "remote_support"), FieldKind.NUMBER)
+)
+
+
+def mitre_routes() -> list[Route]:
+    """All operations under /mitre."""
+    return [
+        route(
+            f"GET /mitre/{name}", "mitre:read", f"{name} of ATT&CK", partial(_list, name), query=_query(name)
+        )
+        for name in FIELDS
+    ]
+
+
+def _ids_of(name: str) -> str:
+    return f"{name.removesuffix('s')}_ids"
+
+
+def _query(name: str) -> list[Parameter]:
+    ids = Parameter(name=_ids_of(name), form=formats.ALPHANUMERIC, is_list=True, about="only these STIX ids")
+    return [] if name == "metadata" else [ids, *listing()]
+
+
+async def _list(name: str, call: Call, api: Api) -> Document:
+    return await api.thread_pool(partial(_page, name, call))
+
+
+def _page(name: str, call: Call) -> Document:
+    ids = set(call.values.get(_ids_of(name)) or ())
+    items = [item for item in attack_catalog()[name] if not ids or item["id"] in ids]
+    fields = {field: _KINDS.get(field, FieldKind.TEXT) for field in FIELDS[name].split()}
+    shape: ListShape[Document] = ListShape(
+        fields=fields, read=dict.get, build=dict, ident="id", is_database=True
+    )
+    page = list_page(items, list_options(call.values), shape, call.at)
+    return envelope.list_result(page.items, None, envelope.result_texts(name, "were returned"), page.total)

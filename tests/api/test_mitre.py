@@ -1,0 +1,38 @@
+"""The operations under /mitre, against facts of attack.mitre.org."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+from garrison.alerts.attack_load import TABLE
+from garrison.api.mitre.catalog_load import CATALOG, attack_catalog
+from garrison.api.mitre.views import FIELDS
+from tests.api.test_nodes import on_node
+from tests.support.api.node import ApiNode
+
+
+def test_a_technique_leads_to_its_tactic_parent_and_software(tmp_path: Path) -> None:
+    async def work(node: ApiNode) -> None:
+        async def get(name: str, **query: str) -> Any:
+            return (await node.call("GET", f"/mitre/{name}", query))["data"]["affected_items"]
+
+        (memory,) = await get("techniques", q="external_id=T1003.001")
+        assert memory["name"] == "LSASS Memory" and "lsass" in memory["mitre_detection"].lower()
+        (tactic,) = await get("tactics", tactic_ids=",".join(memory["tactics"]), select="name")
+        assert tactic == {"id": memory["tactics"][0], "name": "Credential Access"}
+        assert (await get("techniques", technique_ids=memory["subtechnique_of"]))[0]["external_id"] == "T1003"
+        assert "Mimikatz" in {each["name"] for each in await get("software", q=f"techniques={memory['id']}")}
+        assert (await get("references", reference_ids=memory["id"]))[0]["url"].endswith("/T1003/001")
+        assert await get("groups", q="id=7") == []
+
+    on_node(tmp_path, work)
+
+
+def test_the_catalog_has_declared_fields_its_terms_and_the_version_of_alerts() -> None:
+    for name, items in attack_catalog().items():
+        assert {field for item in items for field in item} <= set(FIELDS[name].split())
+    assert f"Enterprise {attack_catalog()['metadata'][1]['value']}:" in TABLE.read_text("utf-8")
+    assert "with the permission of The MITRE Corporation" in CATALOG.with_name("LICENSE.txt").read_text(
+        "utf-8"
+    )
