@@ -42,6 +42,7 @@ PAGES = (
     "/alerts/chart",
     "/rules",
     "/rules/7",
+    "/rules/silence?rule=7",
     "/rules/decoders",
     "/rules/lists",
     "/rules/files",
@@ -52,6 +53,9 @@ PAGES = (
     "/drift/version/1",
     "/journal",
     "/account",
+    "/users",
+    "/roles",
+    "/roles/100",
 )
 """Every page that shows such texts."""
 
@@ -60,12 +64,16 @@ def fill(lab: Lab, word: str) -> PlayedApi:
     """Agents, groups and their files come from the real API, the rest is played."""
     furnish_with(lab, word)
     api = played(lab)
-    answers = {**_cluster(word), **_ruleset(word), **_alerts(word), **_orders(word)}
+    answers = {**_cluster(word), **_ruleset(word), **_alerts(word), **_orders(word), **_access(word)}
     api.answers |= {
         key: answer_of(json.dumps({"data": data, "error": 0}).encode()) for key, data in answers.items()
     }
     file = f"<group><rule id='7'>{word}</rule></group>".encode("utf-8", "replace")
-    for name in ("local_rules.xml", quote(re.sub("[\ud800-\udfff]", "\ufffd", word), safe="")):
+    for name in (
+        "local_rules.xml",
+        "zz_silenced.xml",
+        quote(re.sub("[\ud800-\udfff]", "\ufffd", word), safe=""),
+    ):
         api.answers[f"GET /rules/files/{name}"] = ApiAnswer(
             status=200, content=file, content_type="application/xml"
         )
@@ -215,6 +223,15 @@ def _alerts(word: str) -> dict[str, Any]:
         "GET /x/v1/events": listed(alert, nodes={word: {"matched": 1, "fault": word}}),
         "GET /x/v1/events/count": {**GROUPED, "groups": [{**GROUPED["groups"][0], "values": [word, word]}]},
         "GET /x/v1/alerts/histogram": {**COUNTED, "rules": rules, "agents": agents},
+    }
+
+
+def _access(word: str) -> dict[str, Any]:
+    policy = {"actions": ["agent:read", word], "resources": [word], "effect": "deny"}
+    return {
+        "GET /security/users": listed({"id": 100, "username": word, "roles": [100]}),
+        "GET /security/roles": listed({"id": 100, "name": word, "policies": [100], "users": [100]}),
+        "GET /security/policies": listed({"id": 100, "name": word, "policy": policy, "roles": [100]}),
     }
 
 

@@ -176,6 +176,7 @@ NAMED: dict[str, Callable[[Scene], Sequence[str]]] = {
     "/groups/{group}": lambda scene: ["default"],
     "/groups/{group}/files/{file}": lambda scene: ["default/files/agent.conf"],
     "/rules/rehearsals/{job}": lambda scene: [JOB.id],
+    "/roles/{id}": lambda scene: ["1"],
     "/rules/{id}": lambda scene: ["5710"],
     "/rules/files/{kind}/{name}": lambda scene: [
         "rules/local_rules.xml",
@@ -188,6 +189,7 @@ NAMED: dict[str, Callable[[Scene], Sequence[str]]] = {
 """Pages about one thing, and the things that each state has."""
 
 ASKED = {
+    "/rules/silence": ["rule=5710&host=web"],
     "/rules/files/new": ["kind=rules"],
     "/files/versions": [f"file={HELD}", "file=etc/shared/web/agent.conf"],
     "/drift/file": ["node={node}&file=etc/ossec.conf"],

@@ -1,10 +1,13 @@
-"""Reads the translations from `locale/LANGUAGE/*.po`. They need no compilation."""
+"""Reads the translations from `locale/LANGUAGE/*.po`. They need no compilation.
+
+`locale/LANGUAGE/phrases/` has the translations of sentences that come from the API.
+"""
 
 from __future__ import annotations
 
 import gettext
 import io
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from functools import cache
 from pathlib import Path
 
@@ -13,6 +16,7 @@ from babel.messages.mofile import write_mo
 from babel.messages.pofile import read_po
 
 from garrison.console.languages import ENGLISH, NAMES
+from garrison.console.texts.phrases import Phrasebook
 
 FOLDER = Path(__file__).parent / "locale"
 
@@ -39,3 +43,18 @@ def read_catalog(language: str) -> Catalog:
                 if message.id:
                     whole[message.id] = message
     return whole
+
+
+@cache
+def phrasebook(language: str) -> Phrasebook:
+    """Return the phrases of a language, read at the first use. English has none."""
+    return Phrasebook(read_phrases(language))
+
+
+def read_phrases(language: str) -> Iterator[tuple[str, str, str]]:
+    """Yield topic, English sentence and translation of each translated phrase."""
+    for path in sorted((FOLDER / language).glob("phrases/*.po")):
+        with path.open("rb") as file:
+            for message in read_po(file):
+                if message.context and message.string:
+                    yield message.context, str(message.id), str(message.string)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from garrison.console.page import PageRoute
 from garrison.console.pages import (
-    account,
     agent,
     agents,
     alerts,
@@ -13,8 +12,9 @@ from garrison.console.pages import (
     lost_agents,
     versions,
 )
+from garrison.console.pages.access import account, roles, users
 from garrison.console.pages.cluster import drift, failover, journal, nodes, overview
-from garrison.console.pages.ruleset import jobs, logtest, rule_files, rules
+from garrison.console.pages.ruleset import jobs, logtest, rule_files, rules, silence
 
 
 def all_page_routes() -> tuple[PageRoute, ...]:
@@ -33,8 +33,11 @@ def all_page_routes() -> tuple[PageRoute, ...]:
         *account.routes(),
         *alerts.routes(),
         *jobs.routes(),
+        *silence.routes(),
         *rule_files.routes(),
         *rules.routes(),
         *logtest.routes(),
         *versions.routes(),
+        *roles.routes(),
+        *users.routes(),
     )

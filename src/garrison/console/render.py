@@ -10,9 +10,11 @@ from typing import Any
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined, pass_context
 from jinja2.runtime import Context
+from markupsafe import Markup
 
 from garrison.console.alerts import charts
 from garrison.console.assets_load import assets
+from garrison.console.catalog_load import phrasebook
 from garrison.console.languages import NAMES, ReaderLocale
 from garrison.console.session import TranslatedText
 
@@ -39,6 +41,8 @@ def environment() -> Environment:
         "span": _span,
         "size": size,
         "translated": _translated,
+        "phrase": _phrase,
+        "described": _described,
     }
     found.globals |= {"asset": lambda name: assets()[name].path, "languages": NAMES, "charts": charts}
     return found
@@ -88,7 +92,23 @@ def _span(context: Context, seconds: float | None) -> str:
 
 @pass_context
 def _translated(context: Context, message: TranslatedText) -> str:
-    return str(context["reader_locale"].text(message.text, message.values))
+    locale, values = context["reader_locale"], dict(message.values)
+    if reason := values.get("reason"):
+        values["reason"] = phrasebook(locale.code).translate("problem", reason) or reason
+    return str(locale.text(message.text, values))
+
+
+@pass_context
+def _phrase(context: Context, text: str, topic: str = "problem") -> str:
+    """Return a sentence of the API in the reader's language, with the original on hover; unchanged if it is unknown."""
+    code = context["reader_locale"].code
+    found = phrasebook(code).translate(topic, str(text))
+    return Markup('<span lang="{}" title="{}">{}</span>').format(code, text, found) if found else text
+
+
+@pass_context
+def _described(context: Context, description: str, rule: int | str) -> str:
+    return _phrase(context, description, f"rule {rule}")
 
 
 def size(count: float | None) -> str:

@@ -13,6 +13,8 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any
 
+from garrison.console.texts.phrases import Phrasebook
+
 MAX_SHOWN = 16_000
 """Characters of a log and of an alert's JSON. Half of it cuts more logs, and twice as much makes pages larger."""
 MAX_FACTS = 40
@@ -88,6 +90,17 @@ def row_of(alert: Mapping[str, Any], *, is_event: bool = False) -> AlertRow:
         json=cut(json.dumps(alert, ensure_ascii=False, indent=2)),
         facts=tuple(_facts(alert.get("data"))),
     )
+
+
+def with_translations(events: bytes, phrases: Phrasebook) -> bytes:
+    """Return whole events of the live stream. Each alert with a known description gets the member `translation`."""
+
+    def extended(line: re.Match[bytes]) -> bytes:
+        rule = member(json.loads(line[1]), "rule")
+        found = phrases.translate(f"rule {member(rule, 'id')}", _text(member(rule, "description")))
+        return b'%s,"translation":%s}' % (line[0][:-1], json.dumps(found).encode()) if found else line[0]
+
+    return re.sub(rb"(?m)^data: (\{.*\})$", extended, events)
 
 
 def groups_of(counted: Mapping[str, Any], condition: str) -> Iterator[dict[str, Any]]:

@@ -8,7 +8,17 @@ from functools import partial
 from typing import Any
 
 from garrison.console.alerts.bars import bars_of
-from garrison.console.alerts.rows import MODEL, band_of, faults_of, groups_of, row_of, without_rule
+from garrison.console.alerts.rows import (
+    MODEL,
+    band_of,
+    faults_of,
+    groups_of,
+    row_of,
+    with_translations,
+    without_rule,
+)
+from garrison.console.catalog_load import phrasebook
+from garrison.console.languages import ENGLISH
 from garrison.console.page import File, Outcome, Page, PageRoute, Redirect, page_route
 from garrison.console.ports import Query
 from garrison.console.visit import FormFields, PageData, Visit, query_text
@@ -112,14 +122,14 @@ async def stream(visit: Visit) -> File:
     """Forward the API's stream of alerts."""
     answer = await visit.send("GET", "/x/v1/alerts/stream", query_text(filters_of(visit.query)))
     assert answer.stream is not None
-    return File(_hasty(answer.stream), answer.content_type)
+    return File(_hasty(answer.stream, visit.reader_locale.code), answer.content_type)
 
 
-async def _hasty(events: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+async def _hasty(events: AsyncIterator[bytes], language: str) -> AsyncIterator[bytes]:
     """Yield the events. The stream ends with each token, so the first line tells the browser to reconnect at once."""
     yield RETRY
     async for part in events:
-        yield part
+        yield part if language == ENGLISH else with_translations(part, phrasebook(language))
 
 
 def kind_of(query: FormFields) -> str:

@@ -63,11 +63,11 @@ const json = (value, indent) => JSON.stringify(value, (_, each) => (typeof each 
 
 const bandOf = (level) => (level > 11 ? "high" : level > 6 ? "medium" : "low");
 
-function valuesOf(alert) {
+function valuesOf({ translation, ...alert }) {
   const { rule = {}, agent = {}, decoder = {} } = alert;
   const techniques = rule.mitre?.technique ?? [];
   return {
-    at: moment(alert.timestamp), level: shown(rule.level), rule: shown(rule.id), description: shown(rule.description ?? alert.id),
+    at: moment(alert.timestamp), level: shown(rule.level), rule: shown(rule.id), description: shown(translation ?? rule.description ?? alert.id),
     agent: shown(agent.id), agent_name: shown(agent.name ?? agent.id), node: shown(alert.node), decoder: shown(decoder.name) || "–",
     groups: shown(rule.groups) || "–", location: shown(alert.location) || "–", log: shown(alert.full_log),
     mitre: (rule.mitre?.id ?? []).map((id, place) => `${id} ${techniques[place] ?? ""}`.trim()).join(", ") || "–",
@@ -110,6 +110,7 @@ function rowOf(alert) {
     if (part.dataset.f !== "facts") part.textContent = values[part.dataset.f];
   for (const field of row.querySelectorAll("[data-v]")) field.value = values[field.dataset.v];
   for (const part of row.querySelectorAll("[data-log]")) part.hidden = !values.log;
+  if (alert.translation) row.querySelector("[data-f=description]").removeAttribute("lang");
   row.querySelector("[data-lost]").dataset.lost = values.json.includes("\ufffd") ? "yes" : "";
   row.querySelector("[data-f=level]").className = `level ${bandOf(alert.rule?.level)}`;
   const log = `log-live-${++count}`;

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Any
 
 from garrison.console.page import Page, PageRoute, Redirect, page_route
 from garrison.console.ports import ApiFault
@@ -43,10 +44,16 @@ async def rehearsals(visit: Visit) -> Page:
 
 async def rehearsal(visit: Visit) -> Page:
     """Show the progress of a rehearsal, and then its result."""
-    status = await visit.get(f"{JOBS}/{path_part(visit.parts['job'])}", wait_for_complete=True)
+    status = await rehearsal_status(visit, visit.parts["job"])
+    return Page("jobs/rehearsal.html", {"status": status, "rows": ROWS, "bars": bars})
+
+
+async def rehearsal_status(visit: Visit, job: str) -> Any:
+    """Return progress and result of a rehearsal. Raises `ApiFault` 404 for other jobs."""
+    status = await visit.get(f"{JOBS}/{path_part(job)}", wait_for_complete=True)
     if status["job"]["kind"] != "rehearsal":
         raise ApiFault(404, "this job is not a rehearsal")
-    return Page("jobs/rehearsal.html", {"status": status, "rows": ROWS, "bars": bars})
+    return status
 
 
 def bars(days: Sequence[int], top: int, side: int) -> str:

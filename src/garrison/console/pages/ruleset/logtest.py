@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from garrison.console.choices import named_agent
 from garrison.console.page import Page, PageRoute, page_route
 from garrison.console.ports import ApiFault
 from garrison.console.texts.logtest_results import LogTestResult, failed_trial, trial_of
@@ -34,13 +35,8 @@ async def run(visit: Visit) -> Page:
     logs = logs_of(visit.form)
     trials: list[LogTestResult] = []
     for log in logs[:MAX_LOGS]:
-        body = {
-            "log": log,
-            **about_logs(visit.form),
-            "explain": True,
-            **({"token": token} if token else {}),
-        }
         try:
+            body = {"log": log, **await origin(visit), "explain": True, **({"token": token} if token else {})}
             # A new session reads the whole ruleset, which may take longer than a call usually has.
             done = await visit.do("POST", "/x/v1/logtest", body, wait_for_complete=True)
         except ApiFault as fault:
@@ -75,11 +71,21 @@ def about_logs(form: FormFields) -> dict[str, str]:
     }
 
 
+async def origin(visit: Visit) -> dict[str, str]:
+    """Return location and format for the API. Logs of a named agent get the location that a node would give them."""
+    about = about_logs(visit.form)
+    if visit.form["agent"] not in ("", "000"):
+        agent = await named_agent(visit, visit.form["agent"])
+        about["location"] = f"[{agent['id']}] ({agent['name']}) {agent['registerIP']}->{about['location']}"
+    return about
+
+
 def tried(form: FormFields, trials: Sequence[LogTestResult], left_out: int = 0) -> dict[str, Any]:
     """Return the values that a page with test logs needs."""
     return {
         **about_logs(form),
         "logs": form.raw("logs"),
+        "agent": form["agent"],
         "formats": FORMATS,
         "trials": trials,
         "left_out": left_out,

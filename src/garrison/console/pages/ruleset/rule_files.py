@@ -115,7 +115,7 @@ class _File:
 
     async def _tried(self, text: str, logs: list[str]) -> dict[str, Any]:
         """Check the text and test the logs in one call, so that the ruleset is read only once."""
-        about = logtest.about_logs(self.visit.form)
+        about = await logtest.origin(self.visit)
         body = {"kind": self.kind, "file": self.name, "text": text, "logs": logs, **about}
         return dict((await self.visit.do("POST", "/x/v1/logtest/draft", body, **PATIENT))["data"])
 

@@ -17,7 +17,7 @@ async def account(visit: Visit) -> Page:
     """Show the user with roles and rights."""
     me = await visit.get("/security/users/me")
     return Page(
-        "account.html",
+        "access/account.html",
         {"me": me["affected_items"][0], "rights": await visit.try_get("/security/users/me/policies")},
     )
 

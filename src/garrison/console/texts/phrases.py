@@ -1,0 +1,65 @@
+"""Translates finished English sentences of the API: descriptions of rules, problems, entries of the journal. Pure.
+
+    msgctxt "rule 810001"
+    msgid "sshd: login of $(dstuser) failed from $(srcip)."
+
+Alerts and the API stay English, because other programs read them. The console finds the values in a sentence and puts
+them into the translation. Each rule has its own topic, so that a crafted user name cannot select another rule's text.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+PLACEHOLDER = re.compile(r"\$\(([^)]*)\)")
+NESTED = "phrase"
+"""The value of `$(phrase)` is itself a sentence of the same topic."""
+
+
+@dataclass(frozen=True, slots=True)
+class Phrase:
+    """A sentence with placeholders. `words` are the fixed parts before, between and after the `names`."""
+
+    words: tuple[str, ...]
+    names: tuple[str, ...]
+    translation: str
+
+    def values_in(self, text: str) -> dict[str, str] | None:
+        """Return the values by name, or None for another sentence. It never backtracks, because logs are hostile."""
+        if not self.names:
+            return {} if text == self.words[0] else None
+        first, *inner, last = self.words
+        if not text.startswith(first) or not text.endswith(last, len(first)):
+            return None
+        rest, values = text.removeprefix(first).removesuffix(last), []
+        for word in inner:
+            value, found, rest = rest.partition(word)
+            # A value that contains the separator could pose as the next value, such as the source address.
+            if not found or (word.strip(" :") and rest.count(word) >= inner.count(word)):
+                return None
+            values.append(value)
+        return dict(zip(self.names, [*values, rest], strict=True))
+
+
+class Phrasebook:
+    """The phrases of one language, from (topic, English, translation). Placeholders must not touch each other."""
+
+    def __init__(self, entries: Iterable[tuple[str, str, str]]) -> None:
+        self._topics: dict[str, list[Phrase]] = {}
+        longest_first = sorted(entries, key=lambda entry: -len(PLACEHOLDER.sub("", entry[1])))
+        for topic, english, translation in longest_first:
+            parts = tuple(PLACEHOLDER.split(english))
+            self._topics.setdefault(topic, []).append(Phrase(parts[::2], parts[1::2], translation))
+
+    def translate(self, topic: str, text: str, *, is_nested: bool = False) -> str | None:
+        """Return the translation, or None for an unknown or ambiguous sentence."""
+        for phrase in self._topics.get(topic, ()):
+            if (values := phrase.values_in(text)) is not None:
+                break
+        else:
+            return None
+        if NESTED in values and not is_nested:
+            values[NESTED] = self.translate(topic, values[NESTED], is_nested=True) or values[NESTED]
+        return PLACEHOLDER.sub(lambda name: values[name[1]], phrase.translation)

@@ -1,0 +1,64 @@
+"""The pages of users and roles, over the real API."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from tests.api.lab import furnish
+from tests.support.console.pages import Lab, console
+from tests.support.played import played
+
+PASSWORD = "Another.Passw0rd"
+
+
+async def custom(lab: Lab, kind: str) -> list[dict]:
+    return (await lab.node.call("GET", f"/security/{kind}", {"q": "id>99"}))["data"]["affected_items"]
+
+
+@played
+async def test_a_new_user_sees_only_the_group_of_the_new_role(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+        furnish(lab.node)
+        assert await lab.post("/roles", name="blue_team") == "/roles/100"
+        for effect in ("allow", "deny", "allow"):
+            await lab.post("/roles/100/grant", action="agent:read", group="blue", effect=effect)
+        assert (await custom(lab, "roles"))[0]["policies"] == [101, 100]
+        assert "agent:group:blue" in await lab.get("/roles/100")
+        await lab.post("/users", name="analyst", new=PASSWORD, again=PASSWORD, role="100")
+        assert "analyst" in await lab.get("/roles")
+        await lab.log_in("analyst", PASSWORD)
+        page, agents = await lab.get("/agents"), lab.node.agents.table
+        seen = {each for each in agents if f'href="/agents/{each}"' in page}
+        assert set() < seen == {each.id for each in agents.values() if "blue" in each.groups} < set(agents)
+        assert 'href="/users"' not in page and "wazuh-wui" not in await lab.get("/users")
+
+
+@played
+async def test_users_and_roles_are_changed_and_deleted(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+        await lab.post("/roles", name="team")
+        await lab.post("/roles/100/grant", action="logtest:run", effect="allow")
+        await lab.post("/roles/100/revoke", policy=str((await custom(lab, "roles"))[0]["policies"][0]))
+        assert (await custom(lab, "roles"))[0]["policies"] == []
+        await lab.post("/users", name="analyst", new=PASSWORD, again=PASSWORD, role="2")
+        await lab.post("/users/100/roles", shown="2", role="100")
+        assert (await custom(lab, "users"))[0]["roles"] == [100]
+        await lab.post("/users/100/password", new=f"{PASSWORD}2", again=f"{PASSWORD}2")
+        assert await Lab(lab.console, lab.node).log_in("analyst", f"{PASSWORD}2") == "/"
+        for kind in ("users", "roles"):
+            await lab.post(f"/{kind}/100/delete")
+            assert await custom(lab, kind) == []
+
+
+@played
+async def test_a_refusal_is_explained_in_chinese_and_changes_nothing(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+        lab.language = "zh"
+        form = {"proof": next(iter(lab.console.sessions._all.values())).proof, "name": "analyst"}
+        for new, again, reason in ((PASSWORD, "x", "密码不一致"), ("weakweak", "weakweak", "密码必须包含")):
+            await lab.ask(
+                "POST", "/users", {**form, "new": new, "again": again}, {"referer": "https://c/users"}
+            )
+            assert reason in await lab.get("/users")
+        assert await custom(lab, "users") == []
+        assert (await lab.ask("POST", "/users/all/delete", form)).status == 404

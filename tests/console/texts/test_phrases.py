@@ -1,0 +1,103 @@
+"""Sentences of the API in Chinese: the starter rules, problems, the journal and rights."""
+
+from __future__ import annotations
+
+import ast
+import inspect
+import json
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import get_args
+
+import pytest
+
+from garrison import ruleset
+from garrison.api.security.rights_table import ACTIONS
+from garrison.cluster.journal.changes import Kind
+from garrison.cluster.status import health
+from garrison.console.alerts.rows import with_translations
+from garrison.console.catalog_load import phrasebook, read_phrases
+from garrison.console.languages import CHINESE
+from garrison.console.texts.phrases import PLACEHOLDER, Phrasebook
+
+BOOK = Phrasebook([("rule 7", "login of $(user) failed from $(ip).", "$(ip) 上的 $(user) 登录失败。")])
+
+
+@pytest.mark.parametrize(
+    ("topic", "text", "expected"),
+    [
+        ("rule 7", "login of eve failed from ::1.", "::1 上的 eve 登录失败。"),
+        ("rule 7", "login of  failed from .", " 上的  登录失败。"),
+        ("rule 7", r"login of $(ip)\1 failed from x.", r"x 上的 $(ip)\1 登录失败。"),
+        ("rule 7", "login of eve failed from 10.0.0.1 failed from ::1.", None),
+        ("rule 7", "an overwritten description", None),
+        ("rule 8", "login of eve failed from ::1.", None),
+    ],
+)
+def test_only_a_clear_sentence_of_the_topic_is_translated(
+    topic: str, text: str, expected: str | None
+) -> None:
+    assert BOOK.translate(topic, text) == expected
+
+
+def test_a_sentence_within_a_sentence_is_translated() -> None:
+    found = phrasebook(CHINESE).translate("problem", "it takes no agents: this node is drained")
+    assert found == "不接入代理：该节点已排空"
+
+
+def test_a_live_alert_keeps_its_members_and_gets_a_translation() -> None:
+    alert = {"rule": {"id": "7", "description": "login of \udcff failed from x."}}
+    gap = b'event: gap\ndata: {"missed":3}\n\n'
+    found = with_translations(gap + b"data: %s\n\n" % json.dumps(alert).encode(), BOOK)
+    assert json.loads(found.removeprefix(gap + b"data: ")) == {
+        **alert,
+        "translation": "x 上的 \udcff 登录失败。",
+    }
+
+
+def test_each_phrase_is_found_and_keeps_its_values() -> None:
+    for topic, english, chinese in read_phrases(CHINESE):
+        assert set(PLACEHOLDER.findall(english)) == set(PLACEHOLDER.findall(chinese)), english
+        assert phrasebook(CHINESE).translate(topic, english) == chinese
+
+
+def starter_rules() -> Iterator[tuple[str, str]]:
+    for path in sorted(Path(ruleset.__file__).parent.glob("rules/*.xml")):
+        for rule, text in re.findall(
+            r'(?s)<rule id="(\d+)".*?<description>(.*?)</description>', path.read_text()
+        ):
+            yield f"rule {rule}", text
+
+
+def problems() -> Iterator[tuple[str, str]]:
+    """The texts that `health` passes directly to a problem, or names `what` and `do`."""
+    for node in ast.walk(ast.parse(inspect.getsource(health))):
+        match node:
+            case ast.Call(func=ast.Name(id="_warning" | "_critical"), args=[_, *texts]):
+                pass
+            case ast.Assign(targets=[ast.Name(id="what" | "do")]) | ast.keyword(arg="what" | "do"):
+                texts = [node.value]
+            case _:
+                continue
+        for text in texts:
+            if isinstance(text, ast.Constant | ast.JoinedStr):
+                parts = getattr(text, "values", [text])
+                yield (
+                    "problem",
+                    "".join(each.value if isinstance(each, ast.Constant) else "7" for each in parts),
+                )
+
+
+def test_list_the_sentences_without_a_translation() -> None:
+    """Authors of rules need not write Chinese, so gaps do not fail the suite. `pytest -rx` prints entries to fill in."""
+    sentences = [
+        *starter_rules(),
+        *problems(),
+        *(("action", kind) for kind in get_args(Kind)),
+        *(("right", text) for text, _ in ACTIONS.values()),
+    ]
+    missing = [each for each in sentences if phrasebook(CHINESE).translate(*each) is None]
+    assert len(sentences) - len(missing) > 600
+    if missing:
+        pytest.xfail("".join(f'\nmsgctxt "{topic}"\nmsgid "{text}"\nmsgstr ""\n' for topic, text in missing))

@@ -1,0 +1,48 @@
+"""The written rules, run by the real analysis."""
+
+from __future__ import annotations
+
+import pytest
+
+from garrison.console.texts.silence_rule import IDS, SilenceScope, free_id, silence_rule
+from tests.analysis.lab import Lab, child
+
+SEVERE = f'<group name="g,">{child(101, "<match>severe</match>")}</group>'
+
+
+def lab_with(reason: str = "", **scope: str) -> Lab:
+    text = silence_rule(119000, 100, SilenceScope(**scope), reason)
+    lab = Lab(SEVERE + text.encode().decode("latin-1"), is_log_test=False)
+    assert not lab.program.warnings
+    return lab
+
+
+def test_other_hosts_and_more_severe_rules_still_raise_alerts() -> None:
+    lab = lab_with(host="agent001")
+    assert not lab.analyze("noise", agent="001").is_alert
+    assert lab.analyze("noise", agent="0011").is_alert
+    assert lab.id("severe", agent="001") == 101
+
+
+def test_all_conditions_must_match() -> None:
+    lab = lab_with(address="10.0.0.9/24", user="a.b")
+    pairs = [("10.0.0.1", "a.b"), ("10.0.1.1", "a.b"), ("10.0.0.1", "axb")]
+    assert lab.ids(*(f'{{"srcip":"{ip}","dstuser":"{user}"}}' for ip, user in pairs)) == [119000, 100, 100]
+
+
+@pytest.mark.parametrize("text", ["/var/log/a.log", "C:\\日志\\", "x|.*", "</rule><!-- $VAR $(a) &amp;\n"])
+def test_values_from_logs_stay_values(text: str) -> None:
+    lab = lab_with(text, location=text)
+    assert lab.id("a", location=text) == lab.id("a", location=text, agent="001") == 119000
+    assert lab.id("a", location=f"x{text}") == 100
+
+
+@pytest.mark.parametrize("address", ["any", "!10.0.0.1", "10.0.0.1</srcip>"])
+def test_an_invalid_address_is_refused(address: str) -> None:
+    with pytest.raises(ValueError, match="does not appear"):
+        lab_with(address=address)
+
+
+def test_the_id_is_free_in_the_file_and_in_the_ruleset() -> None:
+    assert free_id('<rule id="119000" level="1">', [119001]) == 119002
+    assert free_id("", IDS) is None
