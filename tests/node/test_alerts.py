@@ -16,6 +16,7 @@ import pytest
 from garrison.demo.rehearsal import RULE, RULE_ID
 from garrison.history.folder_store import SegmentFolder
 from tests.node.test_api import client_of
+from tests.ruleset.logins import bad_login
 from tests.sigma.lab import rule
 from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import Cluster, cluster
@@ -100,10 +101,9 @@ def three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, d
 
 
 def log_in_badly(port: int, user: str) -> None:
-    """Return a line that causes an alert."""
-    line = f"<38>Dec 10 06:55:46 gate sshd[7]: Invalid user {user} from 203.0.113.9"
+    """Send a line that causes an alert."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
-        sock.sendto(line.encode(), ("127.0.0.1", port))
+        sock.sendto(bad_login(user), ("127.0.0.1", port))
 
 
 @pytest.mark.slow

@@ -36,7 +36,7 @@ def small_disk(folder: Path) -> Iterator[None]:
 
 
 def failed_login(number: int) -> bytes:
-    return f"1:/var/log/auth.log:Dec 10 06:55:46 gate sshd[7]: Invalid user moved{number} from 203.0.113.9".encode()
+    return f"1:/var/log/auth.log:Dec 10 06:55:46 gate sshd[7]: Invalid user moved{number} from fd00::{number:x}".encode()
 
 
 def users(home: Path) -> list[str]:

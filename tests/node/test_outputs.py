@@ -10,8 +10,8 @@ import httpx
 import pytest
 
 from tests.node.test_secrets import client
-from tests.node.test_syslog_input import LINE
 from tests.outputs.peers import MailServer
+from tests.ruleset.logins import bad_login
 from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import cluster
 from tests.support.json_lines import read_rows
@@ -67,7 +67,7 @@ def test_each_output_works_by_itself(tmp_path: Path) -> None:
         (node.home / "etc/local_internal_options.conf").write_text("garrison.analyzers=1\n")
         nodes.start()
         with socket.create_connection(("127.0.0.1", port)) as link:
-            link.sendall(LINE % b"first" + b"\n")
+            link.sendall(bad_login("first") + b"\n")
         assert b"Invalid user first" in syslog.recv(9000)
         nodes.wait(lambda: smtp.mails("soc@x"))
         nodes.wait(lambda: "custom-a" in str(nodes.ask("m1", "status")["problems"]))

@@ -5,11 +5,10 @@ from __future__ import annotations
 import socket
 from pathlib import Path
 
+from tests.ruleset.logins import bad_login
 from tests.support.cluster import cluster
 from tests.support.json_lines import read_rows
 from tests.support.ports import free_ports
-
-LINE = b"<38>Dec 10 06:55:46 gate sshd[7]: Invalid user %s from 203.0.113.9"
 
 
 def blocks(port: int, port_6: int) -> str:
@@ -46,15 +45,15 @@ def test_senders_reach_the_alerts(tmp_path: Path) -> None:
                 row["data"]["srcuser"]: row["location"] for row in rows if "srcuser" in row.get("data", {})
             }
 
-        for source, user in (("127.0.0.66", b"stranger"), ("127.0.0.5", b"datagram")):
+        for source, user in (("127.0.0.66", "stranger"), ("127.0.0.5", "datagram")):
             with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
                 sock.bind((source, 0))
-                sock.sendto(LINE % user, ("127.0.0.1", port))
+                sock.sendto(bad_login(user), ("127.0.0.1", port))
         with socket.create_connection(("127.0.0.1", port), source_address=("127.0.0.6", 0)) as link:
-            link.sendall(LINE % b"stream" + b"\n")
+            link.sendall(bad_login("stream") + b"\n")
         if socket.has_ipv6 and _has_loopback_6():
             with socket.socket(socket.AF_INET6, socket.SOCK_DGRAM) as sock:
-                sock.sendto(LINE % b"six", ("::1", port_6))
+                sock.sendto(bad_login("six"), ("::1", port_6))
             nodes.wait(lambda: alerts().get("six") == "::1", what="the sender over IPv6")
         nodes.wait(lambda: alerts().keys() >= {"datagram", "stream"}, what="both senders")
         assert (alerts()["datagram"], alerts()["stream"]) == ("127.0.0.5", "127.0.0.6")

@@ -30,8 +30,7 @@ def test_a_server_under_attack_shows_each_attacker_and_the_one_real_login() -> N
     assert all(verdict.rule for verdict in verdicts)
     assert alerts(verdicts) == {
         200107: 17,  # the first unknown user of an address
-        200201: 22,  # with the next two: the first failed password of an address
-        200103: 3,
+        200201: 8,  # with the next one: the first failed password of the other addresses
         200104: 1,
         200209: 7,  # with the next one: six brute force attacks, and three reminders
         200110: 2,
@@ -44,8 +43,13 @@ def test_a_server_under_attack_shows_each_attacker_and_the_one_real_login() -> N
     worst = [each for each in verdicts if each.event.static.get("srcip") == b"183.62.140.253"]
     shown = [each for each in worst if each.is_alert]
     assert len(worst) > 800
-    assert [each.level for each in shown] == [5, 5, 10, 10]
+    assert [each.level for each in shown] == [5, 10, 10]
     assert int(shown[-1].event.by_name[COUNT_FIELD]) >= 100
+
+
+def test_a_scan_of_a_server_that_accepts_only_keys_raises_two_alerts() -> None:
+    line = b"Nov 25 10:00:00 gate sshd[9]: Invalid user guess%d from 203.0.113.9 port 4000"
+    assert alerts(judge_all((b"/var/log/x", line % n) for n in range(90))) == {200107: 1, 200111: 1}
 
 
 def test_an_old_server_shows_each_attacker_and_each_kind_of_local_event() -> None:

@@ -79,6 +79,20 @@ def test_the_form_of_the_syslog_header_changes_nothing(form: bytes) -> None:
     assert compared > 200
 
 
+@pytest.mark.parametrize("topic", ["auditd", "databases", "mail", "pam", "services", "vpn", "web"])
+def test_an_ipv4_client_of_an_ipv6_socket_keeps_its_address(topic: str) -> None:
+    """Programs write such a client as `::ffff:203.0.113.9`. Searches, lists and firewalls need the plain form."""
+    compared = 0
+    for param in samples():
+        sample = param.values[0]
+        if param.id.startswith(topic) and sample.get("fields", {}).get("srcip") == "203.0.113.9":
+            place, text = expanded(sample)[-1]
+            (verdict,) = judge_all([(place, text.replace(b"203.0.113.9", b"::ffff:203.0.113.9"))])
+            assert verdict.event.static.get("srcip") == b"203.0.113.9", text
+            compared += 1
+    assert compared
+
+
 def compare(sample: dict[str, Any], messages: list[tuple[bytes, bytes]]) -> None:
     verdict = judge_all(messages, sample.get("every_s", 1.0), sample.get("queue", "1"))[-1]
     event = verdict.event

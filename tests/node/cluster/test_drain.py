@@ -28,7 +28,9 @@ def enroll(nodes: Cluster, count: int) -> list[Agent]:
 
 def failed_login(agent: Agent, number: int) -> bytes:
     user = f"u{agent.id}x{number}"
-    return f"1:/var/log/auth.log:Dec 10 06:55:46 gate sshd[7]: Invalid user {user} from 203.0.113.9".encode()
+    return (
+        f"1:/var/log/auth.log:Dec 10 06:55:46 {user} sshd[7]: Invalid user {user} from 203.0.113.9".encode()
+    )
 
 
 def users(nodes: Cluster) -> Counter[str]:

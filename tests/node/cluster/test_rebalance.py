@@ -71,7 +71,7 @@ async def _lines_until_steady(nodes: Cluster, log: Path) -> int:
 
     async def is_steady() -> bool:
         nonlocal number
-        append(log, f"Dec 10 06:55:46 gate sshd[7]: Invalid user own{number} from 203.0.113.9")
+        append(log, f"Dec 10 06:55:46 gate sshd[7]: Invalid user own{number} from fd00::{number:x}")
         number += 1
         _, said, _ = await garrison(nodes, "m2", "cluster", "rebalance", "--dry-run", "--json")
         return said != "" and json.loads(said)["why_not"] is None
@@ -110,7 +110,7 @@ async def _rebalance(nodes: Cluster, crowd: list[RoamingAgent], own: Path, log: 
             assert any(MOVED in word for each in crowd for word in each.refusals)
             code, said, _ = await garrison(nodes, "m1", "cluster", "rebalance", "--tolerance", "20")
             assert code == 0 and "balanced: every node is within 20 %" in said, "asked again, nobody is moved"
-            append(log, f"Dec 10 06:55:46 gate sshd[7]: Invalid user own{number} from 203.0.113.9")
+            append(log, f"Dec 10 06:55:46 gate sshd[7]: Invalid user own{number} from fd00::{number:x}")
             number += 1
             await until(lambda: sum(key.startswith("own") for key in users(nodes)) == number)
     expected = {f"u{each.agent.id}x{line}" for each in crowd for line in range(each.sent)}

@@ -1,11 +1,12 @@
 """The log lines that the agents send, and marked lines that are recognized in the manager's alerts. Pure.
 
-    Nov 25 22:00:01 bench sshd[4242]: Invalid user gbm-1f3a9c-2-17-86400123456 from 10.0.0.17 port 4242
-                                                        run  |  |  microseconds of the machine's monotonic clock
-                                                       process  number
+    Nov 25 22:00:01 b-1f3a9c sshd[4242]: Invalid user gbm-1f3a9c-2-17-86400123456 from 10.0.0.17 port 4242
+                                                           run  |  |  microseconds of the machine's monotonic clock
+                                                          process  number
 
-Every ruleset has a rule for an unknown SSH user. All marks have different users and addresses, so no rule combines
-several of them. The built-in lines are our own text in the usual formats.
+Every ruleset has a rule for an unknown SSH user. All marks have different users and addresses, and each run has its
+own host name, so no rule combines several of them.
+The built-in lines are our own text in the usual formats.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ def mark_line(run: str, process: int, number: int, now: float, stamp: str) -> by
     """Return a line that is recognized in an alert. `stamp` is the syslog time; `number` is below 16 million."""
     user = f"gbm-{run}-{process}-{number}-{int(now * 1e6)}"
     address = f"10.{number >> 16 & 255}.{number >> 8 & 255}.{number & 255}"
-    return f"{stamp} bench sshd[4242]: Invalid user {user} from {address} port {1024 + process}".encode()
+    return f"{stamp} b-{run} sshd[4242]: Invalid user {user} from {address} port {1024 + process}".encode()
 
 
 def mark_pattern(run: str) -> re.Pattern[bytes]:

@@ -21,7 +21,7 @@
 <decoder name="our-pam-failure">
   <parent>pam</parent>
   <prematch type="pcre2">authentication failures?; (?:logname|user|uid)=</prematch>
-  <regex type="pcre2">\brhost=(\S+)</regex>
+  <regex type="pcre2">\brhost=(?:::ffff:)?(\S+)</regex>
   <order>srcip</order>
 </decoder>
 

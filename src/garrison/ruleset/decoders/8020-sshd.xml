@@ -186,3 +186,10 @@
   <regex type="pcre2">^fatal: Access denied for user (\S+) by PAM</regex>
   <order>dstuser</order>
 </decoder>
+
+<decoder name="our-sshd-crashed">
+  <parent>sshd</parent>
+  <prematch type="pcre2">^error: session process </prematch>
+  <regex type="pcre2">^error: session process \d+ for connection from (\S+) to </regex>
+  <order>srcip</order>
+</decoder>

@@ -81,14 +81,14 @@
 <decoder name="our-ftpd-connection">
   <parent>ftpd</parent>
   <prematch type="pcre2">^connection from </prematch>
-  <regex type="pcre2">^connection from (\S+) </regex>
+  <regex type="pcre2">^connection from (?:::ffff:)?(\S+) </regex>
   <order>srcip</order>
 </decoder>
 
 <decoder name="our-ftpd-login">
   <parent>ftpd</parent>
   <prematch type="pcre2">FTP LOGIN (?:REFUSED )?FROM </prematch>
-  <regex type="pcre2">FTP LOGIN (?:REFUSED )?FROM ([^\s,]+)</regex>
+  <regex type="pcre2">FTP LOGIN (?:REFUSED )?FROM (?:::ffff:)?([^\s,]+)</regex>
   <order>srcip</order>
 </decoder>
 
@@ -99,7 +99,7 @@
 <decoder name="our-klogind-failed">
   <parent>klogind</parent>
   <prematch type="pcre2">^Authentication failed from </prematch>
-  <regex type="pcre2">^Authentication failed from \S+ \(([^)]+)\)</regex>
+  <regex type="pcre2">^Authentication failed from \S+ \((?:::ffff:)?([^)]+)\)</regex>
   <order>srcip</order>
 </decoder>
 

@@ -49,7 +49,7 @@
 
 <decoder name="our-auditd-fields">
   <parent>auditd</parent>
-  <regex type="pcre2"> addr=([0-9a-fA-F.:]*[0-9a-fA-F])(?: |$)</regex>
+  <regex type="pcre2"> addr=(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])(?: |$)</regex>
   <order>srcip</order>
 </decoder>
 

@@ -83,7 +83,7 @@
   <parent>web-accesslog</parent>
   <type>web-log</type>
   <prematch type="pcre2">^\[\d\d/</prematch>
-  <regex type="pcre2">^[^"]*? (\d{3}) - (\S+) \S+ \S+ "([^"]*)" \[Client ([0-9a-fA-F.:]*[0-9a-fA-F])\][^"]*(?:"([^"]*)")?</regex>
+  <regex type="pcre2">^[^"]*? (\d{3}) - (\S+) \S+ \S+ "([^"]*)" \[Client (?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])\][^"]*(?:"([^"]*)")?</regex>
   <order>id, protocol, url, srcip, user_agent</order>
 </decoder>
 
@@ -91,7 +91,7 @@
   <parent>web-accesslog</parent>
   <type>web-log</type>
   <prematch type="pcre2">\] "[A-Za-z_-]+ [^"\\]*(?:\\.[^"\\]*)*" \d{3} </prematch>
-  <regex type="pcre2">^(?:[\w.:-]++ (?=[\w-]*+[.:]))?([^\s,]++),? \S+ [^\[\]"]{1,256} ?\[[^\]]+\] "([A-Za-z_-]+) ((?:[^"\\ ]++|\\.| (?!HTTP/[0-9.]+"))*+)(?: HTTP/[0-9.]+)?" (\d{3}) </regex>
+  <regex type="pcre2">^(?:[\w.:-]++ (?=[\w-]*+[.:]))?(?:::ffff:)?([^\s,]++),? \S+ [^\[\]"]{1,256} ?\[[^\]]+\] "([A-Za-z_-]+) ((?:[^"\\ ]++|\\.| (?!HTTP/[0-9.]+"))*+)(?: HTTP/[0-9.]+)?" (\d{3}) </regex>
   <order>srcip, protocol, url, id</order>
 </decoder>
 
@@ -106,7 +106,7 @@
   <parent>web-accesslog</parent>
   <type>web-log</type>
   <prematch type="pcre2">\] "[^"\\]*(?:\\.[^"\\]*)*" \d{3} </prematch>
-  <regex type="pcre2">^(?:[\w.:-]++ (?=[\w-]*+[.:]))?([^\s,]++),? \S+ [^\[\]"]{1,256} ?\[[^\]]+\] "([^"\\]*(?:\\.[^"\\]*)*)" (\d{3}) </regex>
+  <regex type="pcre2">^(?:[\w.:-]++ (?=[\w-]*+[.:]))?(?:::ffff:)?([^\s,]++),? \S+ [^\[\]"]{1,256} ?\[[^\]]+\] "([^"\\]*(?:\\.[^"\\]*)*)" (\d{3}) </regex>
   <order>srcip, url, id</order>
 </decoder>
 
@@ -137,7 +137,7 @@
 
 <decoder name="our-apache-errorlog-line">
   <parent>apache-errorlog</parent>
-  <regex type="pcre2">\[(?:client|remote) ([0-9a-fA-F.:]+?)(?::(\d{1,5}))?\]</regex>
+  <regex type="pcre2">\[(?:client|remote) (?:::ffff:)?([0-9a-fA-F.:]+?)(?::(\d{1,5}))?\]</regex>
   <order>srcip, srcport</order>
 </decoder>
 
@@ -174,7 +174,7 @@
 
 <decoder name="our-nginx-errorlog-line">
   <parent>nginx-errorlog</parent>
-  <regex type="pcre2">, client: ([0-9a-fA-F.:]+), server: </regex>
+  <regex type="pcre2">, client: (?:::ffff:)?([0-9a-fA-F.:]+), server: </regex>
   <order>srcip</order>
 </decoder>
 

@@ -19,7 +19,7 @@
 
 <decoder name="our-samba-json">
   <parent>samba</parent>
-  <regex type="pcre2">"remoteAddress": ?"ipv[46]:([0-9a-fA-F.:]*[0-9a-fA-F]):(\d+)"</regex>
+  <regex type="pcre2">"remoteAddress": ?"ipv[46]:(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]):(\d+)"</regex>
   <order>srcip, srcport</order>
 </decoder>
 

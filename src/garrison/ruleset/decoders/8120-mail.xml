@@ -14,28 +14,28 @@
 <decoder name="our-postfix-sasl">
   <parent>postfix</parent>
   <prematch type="pcre2">^warning: [^\s\[]*\[[0-9a-fA-F.:]+\](?::\d+)?: SASL </prematch>
-  <regex type="pcre2">^warning: [^\s\[]*\[([0-9a-fA-F.:]+)\](?::\d+)?: SASL (\S+) authentication failed(?:.*?, sasl_username=(\S+))?</regex>
+  <regex type="pcre2">^warning: [^\s\[]*\[(?:::ffff:)?([0-9a-fA-F.:]+)\](?::\d+)?: SASL (\S+) authentication failed(?:.*?, sasl_username=(\S+))?</regex>
   <order>srcip, method, dstuser</order>
 </decoder>
 
 <decoder name="our-postfix-reject">
   <parent>postfix</parent>
   <prematch type="pcre2">^\S+: (?:reject|milter-reject|reject_warning): </prematch>
-  <regex type="pcre2">^\S+: [a-z_-]+: \S+(?: command)? from [^\s\[]*\[([0-9a-fA-F.:]+)\](?::\d+)?: (\d{3}) </regex>
+  <regex type="pcre2">^\S+: [a-z_-]+: \S+(?: command)? from [^\s\[]*\[(?:::ffff:)?([0-9a-fA-F.:]+)\](?::\d+)?: (\d{3}) </regex>
   <order>srcip, id</order>
 </decoder>
 
 <decoder name="our-postfix-login">
   <parent>postfix</parent>
   <prematch type="pcre2">^\w+: client=</prematch>
-  <regex type="pcre2">^\w+: client=[^\s\[]*\[([0-9a-fA-F.:]*[0-9a-fA-F])\](?::\d+)?(?:, sasl_method=([\w-]+), sasl_username=([^\s,]+))?</regex>
+  <regex type="pcre2">^\w+: client=[^\s\[]*\[(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])\](?::\d+)?(?:, sasl_method=([\w-]+), sasl_username=([^\s,]+))?</regex>
   <order>srcip, method, dstuser</order>
 </decoder>
 
 <decoder name="our-postfix-client">
   <parent>postfix</parent>
   <prematch type="pcre2">^[^\[]{0,128} (?:from|for) [^\s\[]*\[</prematch>
-  <regex type="pcre2">^[^\[]*\[([0-9a-fA-F.:]*[0-9a-fA-F])\]</regex>
+  <regex type="pcre2">^[^\[]*\[(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])\]</regex>
   <order>srcip</order>
 </decoder>
 
@@ -56,7 +56,7 @@
 <decoder name="our-dovecot-auth">
   <parent>dovecot</parent>
   <prematch type="pcre2">^auth(?:-worker)?[(:]|^(?:Info|Error): (?:conn unix:|[\w-]+\()</prematch>
-  <regex type="pcre2">\(([^\s,()]{1,256}),([0-9a-fA-F.:]*[0-9a-fA-F])[,)]</regex>
+  <regex type="pcre2">\(([^\s,()]{1,256}),(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])[,)]</regex>
   <order>dstuser, srcip</order>
 </decoder>
 
@@ -69,6 +69,6 @@
 
 <decoder name="our-dovecot-login">
   <parent>dovecot</parent>
-  <regex type="pcre2">^.*[,:] rip=([0-9a-fA-F.:]*[0-9a-fA-F])(?:,|\s*$)</regex>
+  <regex type="pcre2">^.*[,:] rip=(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])(?:,|\s*$)</regex>
   <order>srcip</order>
 </decoder>

@@ -27,7 +27,7 @@
 <decoder name="our-named-client">
   <parent>named</parent>
   <prematch type="pcre2">^(?:\d\d-[A-Z][a-z]{2}-\d{4} [\d:.]+ )?(?:[a-z-]+: ){0,2}client (?:@0x[0-9a-f]+ )?[0-9a-fA-F.:]+#\d+</prematch>
-  <regex type="pcre2">^(?:\d\d-[A-Z][a-z]{2}-\d{4} [\d:.]+ )?(?:[a-z-]+: ){0,2}client (?:@0x[0-9a-f]+ )?([0-9a-fA-F.:]+)#(\d+)</regex>
+  <regex type="pcre2">^(?:\d\d-[A-Z][a-z]{2}-\d{4} [\d:.]+ )?(?:[a-z-]+: ){0,2}client (?:@0x[0-9a-f]+ )?(?:::ffff:)?([0-9a-fA-F.:]+)#(\d+)</regex>
   <order>srcip, srcport</order>
 </decoder>
 
@@ -59,7 +59,7 @@
 
 <decoder name="our-samba-auth">
   <parent>samba</parent>
-  <regex type="pcre2">^\s*Auth: \[[^\]]*\] user \[[^\]]*\]\\+\[(.*?)\] at \[[^\]]*\] with \[[^\]]*\] status \[(\w+)\] workstation \[.*?\] remote host \[(?:ipv[46]:([0-9a-fA-F.:]*[0-9a-fA-F]):(\d+))?</regex>
+  <regex type="pcre2">^\s*Auth: \[[^\]]*\] user \[[^\]]*\]\\+\[(.*?)\] at \[[^\]]*\] with \[[^\]]*\] status \[(\w+)\] workstation \[.*?\] remote host \[(?:ipv[46]:(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]):(\d+))?</regex>
   <order>dstuser, status, srcip, srcport</order>
 </decoder>
 
@@ -97,7 +97,7 @@
 
 <decoder name="our-squid-request">
   <parent>squid</parent>
-  <regex type="pcre2">^(?:\d{10}\.\d{3})? *\d+ ([0-9a-fA-F.:]*[0-9a-fA-F]) ((?:TCP|UDP|NONE|TAG)\w*)/(\d{3}) \d+ (\S+) (\S+) (?:-|(\S+))</regex>
+  <regex type="pcre2">^(?:\d{10}\.\d{3})? *\d+ (?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]) ((?:TCP|UDP|NONE|TAG)\w*)/(\d{3}) \d+ (\S+) (\S+) (?:-|(\S+))</regex>
   <order>srcip, action, id, protocol, url, srcuser</order>
 </decoder>
 
@@ -108,6 +108,6 @@
 
 <decoder name="our-fail2ban-action">
   <parent>fail2ban</parent>
-  <regex type="pcre2">\[([\w.-]+)\] ((?:Restore |Increase )?Ban|Unban|Found|Ignore) ([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
+  <regex type="pcre2">\[([\w.-]+)\] ((?:Restore |Increase )?Ban|Unban|Found|Ignore) (?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
   <order>jail, action, srcip</order>
 </decoder>

@@ -24,7 +24,7 @@
 <decoder name="our-postgresql-csv">
   <parent>postgresql</parent>
   <prematch type="pcre2">^\S+ \S+ [\w+-]+,</prematch>
-  <regex type="pcre2">^\d{4}-[\d :.-]+ [\w+-]+,(?:"((?:[^"]|"")*+)")?,(?:"(?:[^"]|"")*+")?,\d+,(?:"(?:([0-9a-fA-F.:]*[0-9a-fA-F]):\d+|[^"]*)")?,[0-9a-f]+\.[0-9a-f]+,(?:[^,]*,){5}([A-Z]+),\w+,"((?:[^"]++|"")*+)"</regex>
+  <regex type="pcre2">^\d{4}-[\d :.-]+ [\w+-]+,(?:"((?:[^"]|"")*+)")?,(?:"(?:[^"]|"")*+")?,\d+,(?:"(?:(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]):\d+|[^"]*)")?,[0-9a-f]+\.[0-9a-f]+,(?:[^,]*,){5}([A-Z]+),\w+,"((?:[^"]++|"")*+)"</regex>
   <order>dstuser, srcip, severity, message</order>
 </decoder>
 
@@ -40,7 +40,7 @@
 
 <decoder name="our-postgresql-line">
   <parent>postgresql</parent>
-  <regex type="pcre2">^(?:(?!:  ).){0,256}?[ =:@\[](\d{1,3}(?:\.\d{1,3}){3})[ (,\]].{0,200}?:  </regex>
+  <regex type="pcre2">^(?:(?!:  ).){0,256}?[ =:@\[](?:::ffff:)?(\d{1,3}(?:\.\d{1,3}){3})[ (,\]].{0,200}?:  </regex>
   <order>srcip</order>
 </decoder>
 
@@ -52,7 +52,7 @@
 
 <decoder name="our-postgresql-line">
   <parent>postgresql</parent>
-  <regex type="pcre2">FATAL:  (?:no pg_hba\.conf entry for|pg_hba\.conf rejects connection for) host "([0-9a-fA-F.:]*[0-9a-fA-F])", user "([^"]{0,64})"</regex>
+  <regex type="pcre2">FATAL:  (?:no pg_hba\.conf entry for|pg_hba\.conf rejects connection for) host "(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])", user "([^"]{0,64})"</regex>
   <order>srcip, dstuser</order>
 </decoder>
 
@@ -92,18 +92,18 @@
 
 <decoder name="our-mysql-line">
   <parent>mysql</parent>
-  <regex type="pcre2">Access denied for user '([^']{0,80})'@'(?:([^'%]{1,255})'(?: [^t]|\S|\s*$))?</regex>
+  <regex type="pcre2">Access denied for user '([^']{0,80})'@'(?:(?:::ffff:)?([^'%]{1,255})'(?: [^t]|\S|\s*$))?</regex>
   <order>dstuser, srcip</order>
 </decoder>
 
 <decoder name="our-mysql-line">
   <parent>mysql</parent>
-  <regex type="pcre2">^ ?(?:\d{8} [\d:]{8},)?[\w.-]+,(.{0,128}),([\w.:-]+),\d+,\d+,(FAILED_CONNECT|CONNECT|DISCONNECT),[^,]*,[^,]*,(\d+)\s*$</regex>
+  <regex type="pcre2">^ ?(?:\d{8} [\d:]{8},)?[\w.-]+,(.{0,128}),(?:::ffff:)?([\w.:-]+),\d+,\d+,(FAILED_CONNECT|CONNECT|DISCONNECT),[^,]*,[^,]*,(\d+)\s*$</regex>
   <order>dstuser, srcip, action, id</order>
 </decoder>
 
 <decoder name="our-mysql-line">
   <parent>mysql</parent>
-  <regex type="pcre2">Aborted connection \d+ to db: .* host: '([0-9a-fA-F.:]*[0-9a-fA-F])'</regex>
+  <regex type="pcre2">Aborted connection \d+ to db: .* host: '(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])'</regex>
   <order>srcip</order>
 </decoder>

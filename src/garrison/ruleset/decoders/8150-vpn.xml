@@ -11,7 +11,7 @@
 
 <decoder name="our-openvpn-peer">
   <parent>openvpn</parent>
-  <regex type="pcre2">^(?:([^\s/\[]{1,64})/)?(?:\[AF_INET6?\])?\[?([0-9a-fA-F.:]*[0-9a-fA-F])\]?:(\d{1,5}) </regex>
+  <regex type="pcre2">^(?:([^\s/\[]{1,64})/)?(?:\[AF_INET6?\])?\[?(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])\]?:(\d{1,5}) </regex>
   <order>dstuser, srcip, srcport</order>
 </decoder>
 
@@ -28,13 +28,13 @@
 <decoder name="our-charon-established">
   <parent>charon</parent>
   <prematch type="pcre2">IKE_SA \S+ established between </prematch>
-  <regex type="pcre2">IKE_SA \S+ established between [0-9a-fA-F.:]+?\[[^\]]{0,128}\]\.\.\.([0-9a-fA-F.:]+)\[([^\]]{0,128})\]</regex>
+  <regex type="pcre2">IKE_SA \S+ established between [0-9a-fA-F.:]+?\[[^\]]{0,128}\]\.\.\.(?:::ffff:)?([0-9a-fA-F.:]+)\[([^\]]{0,128})\]</regex>
   <order>srcip, dstuser</order>
 </decoder>
 
 <decoder name="our-charon-refused">
   <parent>charon</parent>
   <prematch type="pcre2">no (?:IKE|peer) config found for |failed for peer </prematch>
-  <regex type="pcre2">config found for [0-9a-fA-F.:]+?\.\.\.([0-9a-fA-F.:]*[0-9a-fA-F])|failed for peer (\S{1,128})\s*$</regex>
+  <regex type="pcre2">config found for [0-9a-fA-F.:]+?\.\.\.(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])|failed for peer (\S{1,128})\s*$</regex>
   <order>srcip, dstuser</order>
 </decoder>

@@ -74,17 +74,17 @@
     <group>authentication_failed,pci_dss_10.2.4,pci_dss_10.2.5,nist_800_53_AU.14,nist_800_53_AC.7,</group>
   </rule>
 
-  <!-- This rule alerts for each name, unless failed passwords from the same address were already reported. -->
+  <!-- `authentication_failed` is not the first group, so the rules that count failed passwords skip this line. -->
   <rule id="200107" level="5">
     <if_sid>200100</if_sid>
     <match>^Invalid user |^Illegal user </match>
-    <throttle timeframe="3600" series="login" opens="no">srcip</throttle>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>sshd: the unknown user $(srcuser) was tried from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
       <id>T1021.004</id>
     </mitre>
-    <group>invalid_login,pci_dss_10.2.4,nist_800_53_AU.14,nist_800_53_AC.7,</group>
+    <group>invalid_login,authentication_failed,pci_dss_10.2.4,nist_800_53_AU.14,nist_800_53_AC.7,</group>
   </rule>
 
   <rule id="200108" level="2">
@@ -122,13 +122,13 @@
   <rule id="200111" level="10" frequency="8" timeframe="120">
     <if_matched_sid>200107</if_matched_sid>
     <same_srcip />
-    <throttle timeframe="3600" series="login" opens="no">srcip</throttle>
+    <throttle timeframe="3600" series="login">srcip</throttle>
     <description>sshd: $(srcip) tried 8 unknown users within two minutes.</description>
     <mitre>
       <id>T1110</id>
       <id>T1021.004</id>
     </mitre>
-    <group>recon,invalid_logins,pci_dss_11.4,nist_800_53_SI.4,</group>
+    <group>recon,invalid_logins,authentication_failures,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
   <rule id="200112" level="12" timeframe="900">
@@ -331,6 +331,41 @@
     <throttle timeframe="3600" />
     <description>sshd: too many unauthenticated connections; the server drops new ones.</description>
     <mitre><id>T1499</id></mitre>
+    <group>service_availability,</group>
+  </rule>
+
+  <rule id="200133" level="8">
+    <if_sid>200100</if_sid>
+    <regex type="pcre2">^error: Authentication key \S+ \S+ revoked by file </regex>
+    <throttle timeframe="3600" />
+    <description>sshd: a client offered a revoked key.</description>
+    <mitre><id>T1078</id></mitre>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="200134" level="5">
+    <if_sid>200100</if_sid>
+    <match>^error: Certificate invalid: |^error: Refusing certificate ID </match>
+    <throttle timeframe="3600" />
+    <description>sshd: a client offered an invalid certificate.</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="200135" level="5">
+    <if_sid>200100</if_sid>
+    <match>^refused local port forward: |^refused streamlocal port forward: </match>
+    <throttle timeframe="3600" />
+    <description>sshd: a user tried to open a forbidden tunnel.</description>
+    <mitre><id>T1572</id></mitre>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="200136" level="8">
+    <if_sid>200100</if_sid>
+    <regex type="pcre2">^error: session process \d+ for connection from \S+ to \S+ killed by signal (?:4|6|7|11|31)\b</regex>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>sshd: the process that served $(srcip) crashed.</description>
+    <mitre><id>T1190</id></mitre>
     <group>service_availability,</group>
   </rule>
 </group>

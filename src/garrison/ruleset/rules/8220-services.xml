@@ -163,6 +163,16 @@
     <throttle timeframe="3600">srcip, dstuser, action</throttle>
     <description>vsftpd: $(dstuser) changed files from $(srcip): $(action) $(file).</description>
   </rule>
+
+  <!-- vsftpd refuses a name on its deny list before the password, and writes no FAIL LOGIN then. -->
+  <rule id="202254" level="5">
+    <if_sid>202250</if_sid>
+    <action type="osmatch">^FTP response$</action>
+    <match>"530 Permission denied</match>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>vsftpd: the configuration forbids a login that was tried from $(srcip).</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
 </group>
 
 <group name="syslog,squid,">

@@ -139,6 +139,29 @@
   </rule>
 </group>
 
+<group name="cloud,aws,guardduty,">
+  <rule id="204218" level="1" accuracy="0" noalert="1">
+    <decoded_as>json</decoded_as>
+    <field name="aws.source" type="osmatch">^guardduty$</field>
+    <alias name="action">aws.type</alias>
+    <alias name="srcip">aws.service.action.awsApiCallAction.remoteIpDetails.ipAddressV4</alias>
+    <description>GuardDuty: all events.</description>
+  </rule>
+
+  <rule id="204216" level="5">
+    <if_sid>204218</if_sid>
+    <description>GuardDuty: a finding: $(action).</description>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204217" level="10">
+    <if_sid>204216</if_sid>
+    <field name="aws.severity" type="pcre2">^(?:[7-9]|10)\b</field>
+    <description>GuardDuty: a severe finding: $(action).</description>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+</group>
+
 <group name="cloud,okta,">
   <rule id="204220" level="1" accuracy="0" noalert="1">
     <decoded_as>json</decoded_as>
