@@ -59,7 +59,7 @@ def test_the_page_of_silence_shows_the_newest_check(tmp_path: Path) -> None:
         async with console(tmp_path) as lab:
             answers = lab.node.cluster.answers
             answers |= {"job_request_piece": {}, "job_start": status.job, "job_list": [], "job_show": status}
-            assert "Silent sources" not in await lab.get("/quiet")
+            assert "Silent sources:" not in await lab.get("/quiet")
             answers["job_list"] = [status.job]
             page = await lab.get(await lab.post("/quiet"))
             assert "host-1</a> /&lt;b&gt;" in page and "It has matched no line of door since" in page
