@@ -28,11 +28,12 @@ HOT = {
     "analysis": "child_index correlation event memory program run state trace window",
     "analysis/decoders": "cjson decode fields plugins predecode",
     "analysis/modules": "windows_event",
-    "analysis/patterns": """combined_search languages linear osmatch osregex osregex_translation pattern
+    "analysis/patterns": """combined_search languages linear osmatch osregex_translation pattern
         pcre2_matcher pcre2_pattern prefilter regex_pattern work_limit""",
     "analysis/rules": "conditions description index",
     "analysis/sigma": "conditions index record run windows_records",
     "channel/protocol": "effects session",
+    "ground": "osregex",
     "ground/limits": "scheduler",
     "wire": "agent_frame agent_message counters event_line",
 }

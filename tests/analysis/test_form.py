@@ -7,8 +7,8 @@ import os
 import pytest
 
 from garrison.alerts import line
-from garrison.analysis.patterns import osregex
 from garrison.analysis.run import build_form
+from garrison.ground import osregex
 
 
 def test_the_form_is_the_one_asked_for() -> None:

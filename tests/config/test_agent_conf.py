@@ -58,7 +58,7 @@ def test_a_block_for_others_is_checked_but_not_applied() -> None:
 def test_warnings_of_agent_conf() -> None:
     pattern = "x" * 20481
     text = f"""<agent_config colour="red" name="!{pattern}"><labels><label key="a">1</label></labels></agent_config>
-<agent_config>words<syscheck><frequency>1</frequency></syscheck></agent_config>
+<agent_config>words<rootcheck><frequency>1</frequency></rootcheck></agent_config>
 words"""
     config, warnings = apply(AgentConfig(), text, WEB, "agent.conf")
     assert config.labels == ()
@@ -66,7 +66,7 @@ words"""
         (1, "the file has text outside of <agent_config>"),
         (1, "the pattern of attribute 'name' is too long, so it matches no agent"),
         (1, "unknown attribute 'colour' of <agent_config>"),
-        (2, "section <syscheck> has no effect"),
+        (2, "section <rootcheck> has no effect"),
         (2, "<agent_config> has text outside of its sections"),
     }
 

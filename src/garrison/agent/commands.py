@@ -95,6 +95,13 @@ class RunResponse:
 
 
 @dataclass(frozen=True, slots=True)
+class OrderScanModule:
+    """Pass an order or a reply of the manager to a scanning module; `text` is the message without `#!-`."""
+
+    text: bytes
+
+
+@dataclass(frozen=True, slots=True)
 class EndAgent:
     """End the process with `exit_code`."""
 
@@ -113,5 +120,6 @@ Command = (
     | UnpackBundle
     | AskAgentModule
     | RunResponse
+    | OrderScanModule
     | EndAgent
 )

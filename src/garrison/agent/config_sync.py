@@ -15,6 +15,7 @@ from garrison.agent.load import load_config
 from garrison.agent.log import AgentLog
 from garrison.agent.response_serve import Responder
 from garrison.agent.sources.collect import Collector
+from garrison.agent.states.serve import ScanModules
 from garrison.agent.store import AgentStore
 from garrison.config.agent_conf import InvalidAgentConf
 from garrison.config.model import AgentConfig
@@ -34,6 +35,7 @@ class ConfigurationSync:
         driver: AgentSessionDriver,
         collector: Collector,
         responder: Responder,
+        scans: ScanModules,
         store: AgentStore,
         clock: Clock,
         log: AgentLog,
@@ -44,9 +46,11 @@ class ConfigurationSync:
         self._driver = driver
         self._collector = collector
         self._responder = responder
+        self._scans = scans
         self._store = store
         self._clock = clock
         self._log = log
+        scans.configure(config)
         self._configure_responder()
 
     def reload(self) -> None:
@@ -100,6 +104,7 @@ class ConfigurationSync:
             if self.config.client.auto_restart and config != self.config:
                 self._log.info("Agent is reloading due to shared configuration changes.")
                 self._apply(config)
+            self._scans.shared_files_changed()
         self._report_facts()
 
     def _agent_name(self) -> str:
@@ -117,6 +122,7 @@ class ConfigurationSync:
         self._driver.buffer.reconfigure(buffer_settings(config))
         self._configure_responder()
         self._collector.configure(config.localfiles)
+        self._scans.configure(config)
         self.use_key()
         self._driver.do(self._driver.session.reconfigure(session_settings(config, VERSION), now))
 

@@ -36,13 +36,19 @@ class Distribution:
     version: str
 
 
-def decode_os_release(text: str) -> Distribution | None:
-    """The distribution that an os-release file names; None when it names none."""
+def os_release_values(text: str) -> dict[str, str]:
+    """The variables of an os-release file, without their quotes."""
     values: dict[str, str] = {}
     for line in text.splitlines():
         name, equals, value = line.strip().partition("=")
         if equals and not name.startswith("#"):
             values[name] = _unquote(value)
+    return values
+
+
+def decode_os_release(text: str) -> Distribution | None:
+    """The distribution that an os-release file names; None when it names none."""
+    values = os_release_values(text)
     version = values.get("VERSION") or values.get("VERSION_ID", "")
     codename = values.get("VERSION_CODENAME")
     if codename and "(" not in version:

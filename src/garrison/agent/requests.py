@@ -14,9 +14,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
 
+from garrison.agent.states.shown import scan_sections
 from garrison.config.model import AgentConfig, ClientConfig, EnrollmentConfig, LocalfileConfig
 
-KNOWN_TARGETS = frozenset({"agent", "com", "logcollector"})
+KNOWN_TARGETS = frozenset({"agent", "com", "logcollector", "syscheck", "wmodules"})
 """Modules of this agent. Requests to others get the error of a missing socket."""
 
 MAX_OPEN_REQUESTS = 1024
@@ -108,6 +109,7 @@ class ActionAfterReply(Enum):
     NOTHING = "nothing"
     RESTART = "restart"
     RELOAD = "reload"
+    SCAN_FILES = "scan files"
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,7 +176,15 @@ def answer(target: str, payload: str, view: AgentView) -> AgentReply:
         return _com(command, arguments, view)
     if target == "logcollector":
         return AgentReply(_logcollector(command, arguments, view))
-    return AgentReply(NOT_THERE)
+    if not (sections := scan_sections(target, view.config.scans)):
+        return AgentReply(NOT_THERE)
+    if (target, command) == ("syscheck", "restart"):
+        return AgentReply(
+            b"err Empty response", ActionAfterReply.SCAN_FILES
+        )  # as stock agents answer a success
+    return AgentReply(
+        _section(sections, "".join(arguments[:1]), b"ok ") if command == "getconfig" else NOT_A_COMMAND
+    )
 
 
 def _agent(command: str, arguments: Sequence[str], view: AgentView) -> bytes:

@@ -5,6 +5,7 @@ Everything happens in one thread. `serve` makes a new `AgentRun` for each ordere
     AgentRun ── SessionDriver      connection, events, timers      ConfigurationSync ── ossec.conf, pushed files
              ── KeyClient          client.keys, enrollment         StateReport       ── state file, `getstate`
              ── Collector          log sources                     Responder         ── active responses
+             ── ScanModules        inventory, file integrity, configuration assessment
 Source: spec/agent-channel.md 4, 5, 6.5, 7, 9.2.
 """
 
@@ -36,6 +37,8 @@ from garrison.agent.sources.queue_server import LocalQueue
 from garrison.agent.sources.shared import LOGCOLLECTOR, SourceDependencies
 from garrison.agent.sources.tail import Position
 from garrison.agent.state_store import StateReport
+from garrison.agent.states.module_serve import RESTART_SCAN
+from garrison.agent.states.serve import ScanModules
 from garrison.agent.store import AgentStore
 from garrison.config.model import AgentConfig
 from garrison.ground.clock import Clock
@@ -112,6 +115,7 @@ class AgentRun:
             self._start_periodic_work(collecting)
             await self._wait_for_end(stop, [collector, timers, reloads])
             collecting.set()
+            await self._scans.end()
             await asyncio.wait({collector})
             if stop.is_set():
                 self._log.info("(1225): SIGNAL [(15)-(Terminated)] Received. Exit Cleaning...")
@@ -141,6 +145,9 @@ class AgentRun:
         self._queue = LocalQueue(self._home / "queue/sockets/queue", self._driver.offer)
         self._queue.open()
         self._collector = self._make_collector(config)
+        self._scans = ScanModules(
+            self._home, self._clock, self._log.write, self._driver.offer, self._driver.room
+        )
         self._configuration = ConfigurationSync(
             self._home,
             uname,
@@ -148,6 +155,7 @@ class AgentRun:
             driver=self._driver,
             collector=self._collector,
             responder=self._responder,
+            scans=self._scans,
             store=self._store,
             clock=self._clock,
             log=self._log,
@@ -201,6 +209,7 @@ class AgentRun:
     async def _clean_up(self) -> None:
         self._queue.close()
         await self._task_set.end()
+        await self._scans.end()
         await self._responder.end()
         self._driver.close_connection()
         try:
@@ -235,6 +244,8 @@ class AgentRun:
                 self._answer(command)
             case c.RunResponse(payload=payload):
                 self._responder.respond(payload)
+            case c.OrderScanModule(text=text):
+                self._scans.order(text)
             case c.EndAgent(exit_code=exit_code):
                 self._end(RunOutcome.FAILED if exit_code else RunOutcome.STOPPED)
 
@@ -248,6 +259,8 @@ class AgentRun:
             self._order_restart()
         elif reply.after is ActionAfterReply.RELOAD:
             self._configuration.reload()
+        elif reply.after is ActionAfterReply.SCAN_FILES:
+            self._scans.order(RESTART_SCAN)
 
     def _order_restart(self) -> None:
         wait_s = self._restart_locked_until - self._clock.monotonic()

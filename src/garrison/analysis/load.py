@@ -14,11 +14,11 @@ from pathlib import Path
 from typing import Any
 
 from garrison.analysis.patterns.languages import RegexPattern
-from garrison.analysis.patterns.osregex import BadOsRegex
 from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.analysis.source import Source, SourceFile, Thresholds
 from garrison.config.model import AlertsConfig, FolderConfig, RulesetConfig
 from garrison.ground.errors import Fault, RuleError
+from garrison.ground.osregex import BadOsRegex
 
 MAX_FILE_BYTES = 64 * 1024 * 1024
 """Bound of one file. Halved: very large lists are refused; doubled: one wrong file may take twice the memory."""

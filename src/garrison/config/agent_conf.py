@@ -22,6 +22,7 @@ from garrison.config.sections import agent as agent_sections
 from garrison.config.sections.log_pattern import BadPattern, LogPattern, slow_line
 from garrison.config.sections.manager import read_labels
 from garrison.config.sections.reading import Faults, Section
+from garrison.config.sections.scans import is_scan_section, with_scan_section
 from garrison.config.xml import XmlElement, decode_xml
 from garrison.ground.errors import ConfigError, Fault
 from garrison.ground.log import printable
@@ -46,10 +47,8 @@ _LOWER = str.maketrans(ascii_uppercase, ascii_lowercase)
 
 _ATTRIBUTES = ("name", "os", "profile", "overwrite")
 _OTHER_MODULES = (
-    "syscheck",
     "rootcheck",
     "wodle",
-    "sca",
     "active-response",
     "reports",
     "logging",
@@ -235,6 +234,8 @@ def _with_section(config: AgentConfig, section: Section) -> AgentConfig:
         interval = section.interval("force_reconnect_interval", config.client.force_reconnect_interval_s)
         section.finish()
         return replace(config, client=replace(config.client, force_reconnect_interval_s=interval))
+    if is_scan_section(section.element):
+        return replace(config, scans=with_scan_section(config.scans, section, is_pushed=True))
     if name in _OTHER_MODULES:
         section.faults.warn(line, f"section <{name}> has no effect", "this agent does not have the module")
     else:

@@ -42,6 +42,8 @@ TABLE: dict[str, tuple[str, int, int]] = {
     "remoted.tcp_keepcnt": ("remoted_tcp_keepcnt", 1, 50),
     "remoted.guess_agent_group": ("remoted_guess_agent_group", 0, 1),
     "logcollector.remote_commands": ("logcollector_remote_commands", 0, 1),
+    "sca.remote_commands": ("sca_remote_commands", 0, 1),
+    "sca.commands_timeout": ("sca_commands_timeout_s", 1, 300),
     "maild.grouping": ("maild_grouping", 0, 1),
     "maild.full_subject": ("maild_full_subject", 0, 1),
     "monitord.delete_old_agents": ("monitord_delete_old_agents_min", 0, 9600),

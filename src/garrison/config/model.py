@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from garrison.config.outputs.model import OutputConfig
+from garrison.config.sections.scans import ScansConfig
 
 Protocol = Literal["tcp", "udp"]
 
@@ -290,6 +291,8 @@ class InternalOptions:
     remoted_tcp_keepcnt: int = 3
     remoted_guess_agent_group: int = 0
     logcollector_remote_commands: int = 0
+    sca_remote_commands: int = 0
+    sca_commands_timeout_s: int = 30
     maild_grouping: int = 1
     maild_full_subject: int = 0
     monitord_delete_old_agents_min: int = 0
@@ -426,5 +429,6 @@ class AgentConfig:
     client_buffer: ClientBufferConfig = ClientBufferConfig()
     labels: tuple[LabelConfig, ...] = ()
     localfiles: tuple[LocalfileConfig, ...] = ()
+    scans: ScansConfig = field(default_factory=ScansConfig)
     responding: AgentRespondingConfig = AgentRespondingConfig()
     internal: InternalOptions = InternalOptions()

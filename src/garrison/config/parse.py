@@ -6,7 +6,7 @@ Garrison does not use is one warning.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import PurePath
 from typing import Generic, Literal, TypeVar
@@ -28,6 +28,7 @@ from garrison.config.sections.cluster import read_cluster
 from garrison.config.sections.history import read_history
 from garrison.config.sections.reading import Faults, Section, warn_attributes
 from garrison.config.sections.response import read_agent_responding, read_responding
+from garrison.config.sections.scans import ScansConfig, is_scan_section, with_scan_section
 from garrison.config.xml import XmlElement, decode_xml
 from garrison.ground.errors import ConfigError, Fault
 from garrison.ground.log import printable
@@ -188,7 +189,11 @@ def parse_agent(
     faults = Faults(path)
     sections = _Sections(decode_xml(text, path), faults)
     localfiles = [agent_sections.read_localfile(section) for section in sections.take("localfile")]
+    scans = ScansConfig()
+    for section in sections.take_if(is_scan_section):
+        scans = with_scan_section(scans, section, is_pushed=False)
     config = AgentConfig(
+        scans=scans,
         responding=read_agent_responding(sections.take("active-response")),
         client=agent_sections.read_client(sections.take("client"), faults),
         client_buffer=agent_sections.read_client_buffer(sections.take("client_buffer"), ClientBufferConfig()),
@@ -231,6 +236,12 @@ class _Sections:
     def take(self, name: str) -> list[Section]:
         self._taken.add(name)
         return [section for section in self._sections if section.element.name == name]
+
+    def take_if(self, is_wanted: Callable[[XmlElement], bool]) -> list[Section]:
+        """Take sections that share their name with unused ones, such as one `<wodle>` of several."""
+        taken = [section for section in self._sections if is_wanted(section.element)]
+        self._sections = [section for section in self._sections if not is_wanted(section.element)]
+        return taken
 
     def finish(self) -> None:
         known = ", ".join(sorted(self._taken))

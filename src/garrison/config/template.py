@@ -59,6 +59,7 @@ class AgentAnswers:
     retry_interval_s: int | str = 10
     notify_time_s: int | str = 20
     profile: str = ""
+    scans: bool = False
 
 
 def _yes(value: bool) -> str:
@@ -192,6 +193,42 @@ def manager_conf(answers: ManagerAnswers) -> str:
 """
 
 
+_SCANS = """\
+  <!-- inventory: system, packages, processes, ports, users, services -->
+  <wodle name="syscollector">
+    <!-- time between two scans; changed packages are reported at once -->
+    <interval>1h</interval>
+    <synchronization>
+      <!-- maximum number of rows that are sent in one second -->
+      <max_eps>100</max_eps>
+    </synchronization>
+  </wodle>
+
+  <!-- file integrity -->
+  <syscheck>
+    <!-- seconds between two scans -->
+    <frequency>43200</frequency>
+    <!-- realtime="yes": report changes at once; whodata="yes": also name the user and the program (needs auditd) -->
+    <directories realtime="yes">/etc</directories>
+    <!-- these folders are read at each scan -->
+    <directories>/usr/bin,/usr/sbin,/bin,/sbin,/boot</directories>
+    <!-- files that change in normal operation -->
+    <ignore type="sregex">^/etc/mtab$|^/etc/adjtime$|^/etc/ld.so.cache$|.log$|.swp$</ignore>
+    <synchronization>
+      <!-- maximum number of rows that are sent in one second -->
+      <max_eps>100</max_eps>
+    </synchronization>
+  </syscheck>
+
+  <!-- configuration assessment: the policies of Garrison, and those in ruleset/sca -->
+  <sca>
+    <!-- time between two scans -->
+    <interval>12h</interval>
+  </sca>
+
+"""
+
+
 def agent_conf(answers: AgentAnswers) -> str:
     """`etc/ossec.conf` of an agent."""
     servers = "".join(_server(server, answers) for server in answers.servers)
@@ -233,7 +270,7 @@ def agent_conf(answers: AgentAnswers) -> str:
     <events_per_second>500</events_per_second>
   </client_buffer>
 
-{_localfiles(answers.logs)}</ossec_config>
+{_SCANS if answers.scans else ""}{_localfiles(answers.logs)}</ossec_config>
 """
 
 

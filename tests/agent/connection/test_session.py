@@ -348,7 +348,7 @@ def test_other_settings() -> None:
     assert session.servers.current.address == "s3"
 
 
-def test_orders_for_modules_that_are_not_there_are_told_once() -> None:
+def test_orders_for_scanning_modules_are_passed_on() -> None:
     session = make()
     connected(session)
     orders = [
@@ -357,8 +357,7 @@ def test_orders_for_modules_that_are_not_there_are_told_once() -> None:
         b"#!-sca-dump:cis:1",
         b"#!-syscheck restart",
     ]
-    told = [text for order in orders for text in texts(session.received(order, 1.0))]
-    assert len(told) == 2
+    assert [kinds(session.received(order, 1.0)) for order in orders] == [["OrderScanModule"]] * 4
 
 
 def test_questions_of_one_counter_are_asked_once_over_udp() -> None:

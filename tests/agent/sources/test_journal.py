@@ -53,6 +53,7 @@ def test_an_entry_becomes_a_line_of_syslog() -> None:
     assert text_of(KERNEL) == "Dec 18 17:00:01 web01 kernel: iptables: dropped"
     assert text_of(changed(MESSAGE=list(b"caf\xc3\xa9\0!"))).endswith(": café !"), "bytes, a NUL among them"
     assert text_of(changed(MESSAGE=["one", "two"])).endswith(": one"), "a field with several values"
+    assert text_of(changed(MESSAGE=[list(b"\x1bone"), "two"])).endswith("one"), "the first of them is binary"
     assert " a_b[912]: " in text_of(changed(SYSLOG_IDENTIFIER="a\nb")), "no program makes a line of its own"
     assert text_of(changed(SYSLOG_IDENTIFIER=None, _HOSTNAME=None)).startswith("Dec 18 17:00:00 here sshd-s")
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import json
 from datetime import UTC, datetime
 
 import pytest
 
 from garrison.agent.inventory.tables import ScannedInventoryTable, keyed_rows
 from garrison.agent.states.table import ScannedRow, ScannedTable, compact_json, decode_reply
+from tests.agent.states.lab import body
 from tests.support.reference import vectors
 
 AT = datetime(2026, 12, 18, 16, 1, 5, tzinfo=UTC)
@@ -18,10 +18,6 @@ def recorded(name: str) -> list[bytes]:
     return [
         each["plaintext"].encode() for each in vectors(f"states/{name}.json")["events"] if "plaintext" in each
     ]
-
-
-def body(message: bytes) -> dict:
-    return json.loads(message.split(b":", 2)[2])
 
 
 def table_of(*keys: str) -> ScannedTable:

@@ -6,7 +6,14 @@ Source: spec/agent-channel.md 6.2, 7.1, 7.2.
 from __future__ import annotations
 
 from garrison.agent.bundle import Transfer
-from garrison.agent.commands import AgentLogLine, AskAgentModule, Command, RunResponse, SendNow
+from garrison.agent.commands import (
+    AgentLogLine,
+    AskAgentModule,
+    Command,
+    OrderScanModule,
+    RunResponse,
+    SendNow,
+)
 from garrison.agent.requests import PendingAnswers, RetryRule, is_known_target
 from garrison.wire import control
 
@@ -15,7 +22,6 @@ class ManagerOrders:
     """Turns orders into commands for the driver. `begin` forgets the transfer and the requests of an old connection."""
 
     def __init__(self) -> None:
-        self._reported_missing: set[str] = set()
         self.begin(RetryRule(), is_udp=False)
 
     def begin(self, rule: RetryRule, *, is_udp: bool) -> None:
@@ -40,8 +46,6 @@ class ManagerOrders:
         """Commands for one control message; none for those that concern the connection itself."""
         self._transfer.control_seen()
         match order:
-            case control.Ack() | control.ForceReconnect():
-                return []
             case control.FileBegin(md5=md5, name=name):
                 return self._transfer.begin(md5, name)
             case control.FileEnd():
@@ -56,16 +60,10 @@ class ManagerOrders:
             case control.UnknownControl():
                 self._transfer.abort()
                 return [AgentLogLine("WARNING", "Unknown message received from server.")]
+            case control.Syscheck(text=text) | control.DbSync(text=text) | control.ScaDump(text=text):
+                return [OrderScanModule(text)]
             case _:
-                return self._report_missing(type(order).__name__)
-
-    def _report_missing(self, kind: str) -> list[Command]:
-        """One log line for each kind of order, because managers repeat them."""
-        if kind in self._reported_missing:
-            return []
-        self._reported_missing.add(kind)
-        text = f"The manager sent an order for a module that this agent does not have ({kind}). Ignoring."
-        return [AgentLogLine("INFO", text)]
+                return []
 
     def _request(self, counter: str, target: str, payload: bytes | None) -> list[Command]:
         if not payload:

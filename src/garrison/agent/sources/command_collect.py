@@ -45,7 +45,7 @@ class CommandSource:
         """Run the command once and offer its output; events are lost when the buffer is full."""
         self.due_at = now + max(1.0, self.config.frequency_s)
         try:
-            output = await _run_pipeline(self._stages)
+            output, _ = await run_pipeline(self._stages)
         except OSError as error:
             text = f"Command '{self.name}' could not be run: {error.strerror}"
             self._deps.log(AgentLogLine("ERROR", text, LOGCOLLECTOR))
@@ -67,7 +67,10 @@ class CommandSource:
         self._deps.offer(QueuedEvent(encode_event(WireEvent(queue="1", location=location, text=text))))
 
 
-async def _run_pipeline(stages: list[CommandStage]) -> bytes:
+async def run_pipeline(
+    stages: list[CommandStage], timeout_s: float = COMMAND_TIMEOUT_S, max_bytes: int = MAX_OUTPUT_BYTES
+) -> tuple[bytes, int | None]:
+    """The output and the exit status of the last program; the status is None at a limit. Raises `OSError`."""
     processes: list[asyncio.subprocess.Process] = []
     source: int = asyncio.subprocess.DEVNULL
     try:
@@ -89,7 +92,7 @@ async def _run_pipeline(stages: list[CommandStage]) -> bytes:
                     os.close(writing)
                 source = reading
             processes.append(process)
-        return await _read_output(processes[-1])
+        return await _read_output(processes[-1], timeout_s, max_bytes)
     finally:
         if source >= 0:
             os.close(source)
@@ -100,15 +103,16 @@ async def _run_pipeline(stages: list[CommandStage]) -> bytes:
             await process.wait()
 
 
-async def _read_output(process: asyncio.subprocess.Process) -> bytes:
+async def _read_output(
+    process: asyncio.subprocess.Process, timeout_s: float, max_bytes: int
+) -> tuple[bytes, int | None]:
     assert process.stdout is not None
     output = bytearray()
     with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(COMMAND_TIMEOUT_S):
-            while len(output) < MAX_OUTPUT_BYTES:
+        async with asyncio.timeout(timeout_s):
+            while len(output) < max_bytes:
                 part = await process.stdout.read(CHUNK_BYTES)
                 if not part:
-                    await process.wait()
-                    break
+                    return bytes(output), await process.wait()
                 output += part
-    return bytes(output)
+    return bytes(output), None

@@ -50,14 +50,17 @@ def is_cursor(text: object) -> bool:
     return isinstance(text, str) and _CURSOR.fullmatch(text) is not None
 
 
-def _value(value: object) -> bytes:
-    """The bytes of a field. `journalctl` prints binary data as a list of numbers, and several values as a list."""
+def _value(value: object, *, is_inner: bool = False) -> bytes:
+    """The bytes of a field. `journalctl` prints binary data as a list of numbers, and several values as a list.
+
+    The first of several values counts; it may be binary too.
+    """
     if isinstance(value, str):
         return value.encode("utf-8", "replace")
     if isinstance(value, list) and value:
         if all(type(each) is int and 0 <= each <= 255 for each in value):
             return bytes(value)
-        return _value(value[0]) if not isinstance(value[0], list) else b""
+        return b"" if is_inner else _value(value[0], is_inner=True)
     return b""
 
 

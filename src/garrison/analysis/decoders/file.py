@@ -15,7 +15,6 @@ from garrison.analysis.decoders.plugins import PLUGINS
 from garrison.analysis.event import DecoderInfo
 from garrison.analysis.fault_report import CATEGORIES, LANGUAGES, FaultReport, language_of, shown
 from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, PCRE2, Pattern, compile_pattern
-from garrison.analysis.patterns.osregex import BadOsRegex
 from garrison.analysis.program import (
     AFTER_PARENT,
     AFTER_PREMATCH,
@@ -26,6 +25,7 @@ from garrison.analysis.program import (
 )
 from garrison.analysis.syntax import RuleElementNode, read_elements
 from garrison.ground.errors import RuleError
+from garrison.ground.osregex import BadOsRegex
 
 MAX_PATTERN_BYTES = 1_023
 MAX_ORDER_WORDS = 256

@@ -8,7 +8,6 @@ Source: spec/analysis.md 5; spec/analysis-1-decoding.md 3.
 from __future__ import annotations
 
 from garrison.analysis.patterns import osmatch
-from garrison.analysis.patterns.osregex import OsRegexMatch as Found
 from garrison.analysis.patterns.pattern import OSMATCH as OSMATCH
 from garrison.analysis.patterns.pattern import OSREGEX as OSREGEX
 from garrison.analysis.patterns.pattern import PCRE2 as PCRE2
@@ -17,6 +16,7 @@ from garrison.analysis.patterns.pattern import Pattern as Pattern
 from garrison.analysis.patterns.pcre2_literals import listed_words
 from garrison.analysis.patterns.pcre2_pattern import Pcre2Pattern as Pcre2Pattern
 from garrison.analysis.patterns.regex_pattern import RegexPattern as RegexPattern
+from garrison.ground.osregex import OsRegexMatch as Found
 
 
 class MatchPattern(Pattern):

@@ -19,7 +19,7 @@ import re
 from dataclasses import dataclass
 from functools import cache
 
-from garrison.analysis.patterns.osregex import (
+from garrison.ground.osregex import (
     ALL,
     ONE,
     PAREN,

@@ -12,11 +12,11 @@ import pcre2
 
 from garrison.analysis.patterns import work_limit
 from garrison.analysis.patterns.linear import Search, loose_like_pcre2, search_like_pcre2
-from garrison.analysis.patterns.osregex import BadOsRegex, OsRegexMatch
 from garrison.analysis.patterns.pattern import PCRE2, Pattern
 from garrison.analysis.patterns.pcre2_literals import required_literals
 from garrison.analysis.patterns.pcre2_matcher import Match, Matcher
-from garrison.analysis.patterns.work_limit import WORK_LIMIT, SearchGivenUp
+from garrison.analysis.patterns.work_limit import WORK_LIMIT
+from garrison.ground.osregex import BadOsRegex, OsRegexMatch, SearchGivenUp
 
 MAX_SCANNED_AT_A_PLACE = 1_000_000_000
 """Estimated bytes that PCRE2 may read from one start position. Halved: matches are missed; doubled: one log costs

@@ -8,9 +8,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
-from garrison.analysis.patterns import osregex, work_limit
+from garrison.analysis.patterns import work_limit
 from garrison.analysis.patterns.linear import Finder, finder
-from garrison.analysis.patterns.osregex import OsRegexAlternative, OsRegexMatch
 from garrison.analysis.patterns.osregex_translation import (
     TranslatedRegex,
     first_members,
@@ -18,7 +17,9 @@ from garrison.analysis.patterns.osregex_translation import (
     translate,
 )
 from garrison.analysis.patterns.pattern import OSREGEX, Pattern
-from garrison.analysis.patterns.work_limit import WORK_LIMIT, SearchGivenUp
+from garrison.analysis.patterns.work_limit import WORK_LIMIT
+from garrison.ground import osregex
+from garrison.ground.osregex import OsRegexAlternative, OsRegexMatch, SearchGivenUp
 
 DecodeAttempt = Callable[[bytes, int], re.Match[bytes] | None]
 Begin = Callable[[bytes], re.Match[bytes] | None]

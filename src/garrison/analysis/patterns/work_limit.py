@@ -23,12 +23,6 @@ LONG_BYTES: Final = 1_024
 """Longer texts go to RE2. Halved: RE2's overhead hits usual logs; doubled: quadratic searches take four times as long."""
 OPEN_BYTES: Final = 128
 """The same bound for expressions with adjacent runs that share bytes: each run raises the power of the search time."""
-MAX_REREAD_BYTES: Final = 400_000
-"""Bytes that one OS_Regex search may read again. Halved: rare matches are missed; doubled: it may take 0.2 s."""
-
-
-class SearchGivenUp(Exception):
-    """A search was given up."""
 
 
 class WorkLimit:

@@ -10,12 +10,12 @@ from dataclasses import dataclass, field
 
 from garrison.analysis.fault_report import FaultReport, shown
 from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, Pattern, compile_pattern
-from garrison.analysis.patterns.osregex import BadOsRegex
 from garrison.analysis.program import RuleCondition
 from garrison.analysis.rules import conditions
 from garrison.analysis.rules.mitre import MitreBlocks
 from garrison.analysis.rules.text import RuleText
 from garrison.analysis.syntax import Spot
+from garrison.ground.osregex import BadOsRegex
 
 PATTERNS = (
     "match regex program_name hostname id url status action protocol system_name data extra_data location srcport "

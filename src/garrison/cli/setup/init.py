@@ -151,6 +151,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--no-log", action="store_true", help="read only the logs in the configuration of its groups"
     )
     agent.add_argument(
+        "--scan",
+        action=argparse.BooleanOptionalAction,
+        help="report inventory, file changes and configuration checks (default: yes, unless --log or --no-log is given)",
+    )
+    agent.add_argument(
         "--enroll-manager",
         metavar="ADDRESS",
         help="manager that enrolls the agent (default: those of --manager)",
@@ -308,6 +313,7 @@ def _agent_text(arguments: argparse.Namespace) -> str:
             retry_interval_s=arguments.retry_interval,
             notify_time_s=arguments.notify_time,
             profile=detect_profile(),
+            scans=not (arguments.log or arguments.no_log) if arguments.scan is None else arguments.scan,
         )
     )
 

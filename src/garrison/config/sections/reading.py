@@ -84,6 +84,7 @@ class Section:
         self._known: set[str] = set()
         self._single: set[str] = set()
         self._texts: set[str] = set()
+        self._unused: set[str] = set()
         self._attributes: dict[str, tuple[str, ...]] = {}
 
     def last(self, name: str) -> XmlElement | None:
@@ -213,7 +214,7 @@ class Section:
         given = [child for child in self.element.children if child.name in names and any(child.leaves())]
         if given:
             words = ", ".join(dict.fromkeys(child.name for child in given))
-            found = f"options of <{self.element.name}> without effect: {words}"
+            found = f"options of <{self.element.name}> without effect: {printable(words, 1000)}"
             self.faults.warn(given[0].line, found, "Garrison does not use them")
 
     def warn_deprecated(self, name: str, new: str) -> None:
@@ -221,6 +222,12 @@ class Section:
         for element in self.element.named(name):
             if element.text or element.children:
                 self.faults.warn(element.line, f"<{name}> is deprecated", f"write {new} instead")
+
+    def finish_leniently(self) -> None:
+        """Like `finish`, but unknown options are one warning."""
+        self._unused = {child.name for child in self.element.children} - self._known
+        self.warn_unused(*self._unused)
+        self.finish()
 
     def finish(self) -> None:
         """Report everything in this section that was not read."""
@@ -231,6 +238,8 @@ class Section:
         seen: dict[str, int] = {}
         for child in self.element.children:
             name = child.name
+            if name in self._unused:
+                continue
             if name not in self._known:
                 self.faults.add(
                     child.line,

@@ -1,4 +1,4 @@
-r"""OS_Regex, the expression language of decoders and rules. Pure.
+r"""OS_Regex, the expression language of decoders, rules and assessment policies. Pure.
 
     ^user=(\w+) from (\d+.\d+.\d+.\d+)|^user (\S+)$
 
@@ -15,7 +15,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Final
 
-from garrison.analysis.patterns.work_limit import MAX_REREAD_BYTES, SearchGivenUp
+MAX_REREAD_BYTES: Final = 400_000
+"""Bytes that one OS_Regex search may read again. Halved: rare matches are missed; doubled: it may take 0.2 s."""
 
 MAX_BYTES = 20_480
 MAX_RESUME_POINTS: Final = 4
@@ -43,6 +44,10 @@ CLASSES = {
     ord("."): ALL,
 }
 _SINGLE = {ord("t"): 9, **{byte: byte for byte in b"\\()$|<"}}
+
+
+class SearchGivenUp(Exception):
+    """A search was given up."""
 
 
 class BadOsRegex(ValueError):

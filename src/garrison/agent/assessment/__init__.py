@@ -1,0 +1,1 @@
+"""Configuration assessment (SCA): policies in YAML, their checks on the host, and the results."""

@@ -1,0 +1,88 @@
+"""A policy file as values. Pure. A manager may have pushed the file, so its size and its shape are bounded.
+
+policy:        {id, file, name, description, references, regex_type}
+requirements:  {title, condition, rules}       the policy is used only on hosts that pass them
+variables:     {$name: text}
+checks:        [{id, title, description, rationale, remediation, compliance, references, condition, rules}]
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Annotated, Literal
+
+import msgspec
+import yaml
+
+MAX_DEPTH = 12
+"""Policies have six levels. Half of it leaves no room for unknown members; deep nesting exhausts the parser's stack."""
+
+_LOADER = yaml.CBaseLoader if yaml.__with_libyaml__ else yaml.BaseLoader
+"""These loaders keep every value a text, so that section 1.10 of a standard does not become 1.1."""
+
+
+class InvalidPolicyFile(ValueError):
+    """The file is not a policy; the message names the place."""
+
+
+class PolicyRequirements(msgspec.Struct, frozen=True, kw_only=True):
+    """Rules, and how many of them must be true."""
+
+    title: str
+    condition: Literal["all", "any", "none", "all required", "any required"]
+    rules: Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
+    regex_type: str = ""
+
+
+class PolicyFileCheck(PolicyRequirements, frozen=True, kw_only=True):
+    """One check with its explanations."""
+
+    id: Annotated[int, msgspec.Meta(ge=1, lt=2**31)]
+    description: str = ""
+    rationale: str = ""
+    remediation: str = ""
+    references: tuple[str | dict[str, str], ...] | str = ()
+    """YAML reads an unquoted `title: address` as a mapping. One stock policy has such a reference."""
+    compliance: tuple[dict[str, tuple[str, ...] | str], ...] | Literal[""] = ()
+
+
+class PolicyHeader(msgspec.Struct, frozen=True):
+    """The member `policy`."""
+
+    id: Annotated[str, msgspec.Meta(min_length=1, max_length=256)]
+    file: str
+    name: str
+    description: str = ""
+    references: tuple[str, ...] | str = ()
+    regex_type: str = ""
+
+
+class PolicyFile(msgspec.Struct, frozen=True):
+    """A whole file."""
+
+    policy: PolicyHeader
+    checks: Annotated[tuple[PolicyFileCheck, ...], msgspec.Meta(min_length=1)]
+    requirements: PolicyRequirements | None = None
+    variables: dict[Annotated[str, msgspec.Meta(pattern=r"^\$")], str] | Literal[""] = ""
+
+
+def decode_policy(content: bytes) -> PolicyFile:
+    """The policy in a YAML file. Raises `InvalidPolicyFile`."""
+    try:
+        _check_shape(content)
+        found = msgspec.convert(yaml.load(content, _LOADER), PolicyFile, strict=False)
+    except (yaml.YAMLError, msgspec.ValidationError) as error:
+        raise InvalidPolicyFile(" ".join(str(error).split())) from error
+    ((number, count),) = Counter(check.id for check in found.checks).most_common(1)
+    if count > 1:
+        raise InvalidPolicyFile(f"{count} checks have the id {number}")
+    return found
+
+
+def _check_shape(content: bytes) -> None:
+    depth = 0
+    for event in yaml.parse(content, _LOADER):
+        depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
+        if depth > MAX_DEPTH or isinstance(event, yaml.AliasEvent):
+            line = event.start_mark.line + 1 if event.start_mark else 0
+            raise InvalidPolicyFile(f"line {line}: aliases and more than {MAX_DEPTH} levels are not allowed")

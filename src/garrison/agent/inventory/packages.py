@@ -1,0 +1,89 @@
+"""Rows of packages from the records of dpkg, rpm, apk, pip and npm. Pure.
+
+`source` has dpkg's form for all three package managers: blank when the source has the package's name and version, else
+`NAME` or `NAME (VERSION)`. Stock agents send none for rpm and apk, although advisories name source packages.
+Sources: spec/states.md 1.1; deb822(5); rpm(8), query formats; Alpine's description of the installed database.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from garrison.agent.inventory.tables import UNKNOWN, Columns
+from garrison.config.sections.reading import whole
+
+_RPM_TAGS = "NAME EPOCHNUM VERSION RELEASE ARCH LONGSIZE INSTALLTIME VENDOR GROUP SOURCERPM SUMMARY".split()
+RPM_QUERY_FORMAT = "\x1f".join(f"%{{{tag}}}" for tag in _RPM_TAGS) + "\x1e"
+_TEXTS = "architecture description groups install_time location priority source vendor version".split()
+
+
+def package_row(kind: str, name: str, size_bytes: int, /, **texts: str | None) -> Columns:
+    """A row of the format `kind`, with UNKNOWN for missing texts."""
+    known = {column: text for column, text in texts.items() if text}
+    return {**dict.fromkeys(_TEXTS, UNKNOWN), **known, "format": kind, "name": name, "size": size_bytes}
+
+
+def paragraphs(text: str, separator: str = ":") -> Iterator[dict[str, str]]:
+    """The fields of each paragraph. A field keeps only its first line."""
+    for paragraph in text.split("\n\n"):
+        lines = (line.partition(separator) for line in paragraph.split("\n") if line[:1] not in " \t")
+        yield {name: value.strip() for name, _, value in lines}
+
+
+def dpkg_packages(status: str) -> Iterator[Columns]:
+    """The packages in dpkg's status file whose files are on the disk, also in the middle of an upgrade."""
+    for fields in paragraphs(status):
+        if "Package" in fields and not fields.get("Status", "").endswith(("not-installed", "config-files")):
+            yield package_row(
+                "deb",
+                fields["Package"],
+                1024 * (whole(fields.get("Installed-Size", "")) or 0),
+                version=fields.get("Version"),
+                architecture=fields.get("Architecture"),
+                source=fields.get("Source"),
+                vendor=fields.get("Maintainer"),
+                groups=fields.get("Section"),
+                priority=fields.get("Priority"),
+                multiarch=fields.get("Multi-Arch"),
+                description=fields.get("Description"),
+            )
+
+
+def apk_packages(installed: str) -> Iterator[Columns]:
+    """The packages in apk's database."""
+    for fields in paragraphs(installed):
+        if "P" in fields:
+            yield package_row(
+                "apk",
+                fields["P"],
+                whole(fields.get("I", "")) or 0,
+                version=fields.get("V"),
+                architecture=fields.get("A"),
+                source=None if fields.get("o") == fields["P"] else fields.get("o"),
+                vendor="Alpine Linux",  # as stock agents; the database names no vendor
+                description=fields.get("T"),
+            )
+
+
+def rpm_packages(output: str) -> Iterator[Columns]:
+    """The packages in the output for RPM_QUERY_FORMAT, without the signing keys that rpm lists among them."""
+    for record in output.split("\x1e"):
+        values = ["" if each == "(none)" else each for each in record.split("\x1f", len(_RPM_TAGS) - 1)]
+        if len(values) < len(_RPM_TAGS) or values[0] == "gpg-pubkey":
+            continue
+        name, epoch, version, release, architecture, size, installed, vendor, group, file, summary = values
+        source, *source_version = file.rsplit(".", 2)[0].rsplit("-", 2)
+        if source_version not in ([], [version, release]):
+            source += f" ({'-'.join(source_version)})"
+        yield package_row(
+            "rpm",
+            name,
+            whole(size) or 0,
+            version=f"{epoch}:{version}-{release}".removeprefix("0:"),
+            architecture=architecture,
+            source=None if source == name else source,
+            vendor=vendor,
+            groups=group,
+            install_time=installed,
+            description=summary,
+        )

@@ -1,0 +1,47 @@
+"""Reads files that other users of the host may control. A pipe or a device in place of a file cannot block the agent."""
+
+from __future__ import annotations
+
+import errno
+import os
+import stat
+from pathlib import Path
+from typing import BinaryIO
+
+MAX_FILE_BYTES = 4 << 20
+"""Half of it refuses the account files of large sites; twice as much lets any user make the agent parse more."""
+
+
+def open_regular(path: Path | str, *, follows_links: bool = True) -> BinaryIO:
+    """The opened file. Raises `OSError`, also for anything that is not a regular file."""
+    if stat.S_ISREG(os.stat(path).st_mode):  # some devices act when they are opened
+        flags = os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY | (0 if follows_links else os.O_NOFOLLOW)
+        descriptor = os.open(path, flags)
+        if stat.S_ISREG(os.fstat(descriptor).st_mode):
+            return os.fdopen(descriptor, "rb")
+        os.close(descriptor)
+    raise OSError(errno.EINVAL, "Not a regular file", str(path))
+
+
+def read_regular(path: Path | str, max_bytes: int = MAX_FILE_BYTES) -> bytes:
+    """The content of a regular file. Raises `OSError`, also for a file above `max_bytes`."""
+    content = bytearray()
+    with open_regular(path) as file:
+        while part := file.read(1 << 16):  # files below /proc/sys refuse large reads
+            content += part
+            if len(content) > max_bytes:
+                raise OSError(errno.EFBIG, f"Larger than {max_bytes} bytes", str(path))
+    return bytes(content)
+
+
+def required_text(path: Path | str, max_bytes: int = MAX_FILE_BYTES) -> str:
+    """The text of a regular file, with escapes for bytes that are not UTF-8. Raises `OSError`."""
+    return read_regular(path, max_bytes).decode("utf-8", "backslashreplace")
+
+
+def optional_text(path: Path | str) -> str:
+    """The stripped text of a file; empty when it is missing or closed to the agent."""
+    try:
+        return required_text(path).strip()
+    except OSError:
+        return ""

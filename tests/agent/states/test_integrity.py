@@ -1,0 +1,192 @@
+"""File integrity on real files, with the kernel's inotify."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from garrison.agent.integrity import audit_collect, serve
+from garrison.agent.integrity.audit import ChangeAuthors
+from garrison.agent.integrity.changes import file_row, normal_diff
+from garrison.wire import control
+from tests.agent.states.lab import ScanLab, body, configured, scanning, write
+from tests.agent.states.test_table import recorded
+from tests.agent.test_serve import ENTRY, Home
+from tests.support.peers.scripted_manager import manager
+from tests.support.played import played
+from tests.support.wait import until
+
+
+def syscheck(folder: Path, attributes: str = "", more: str = "") -> str:
+    return f"<syscheck><directories {attributes}>{folder}</directories>{more}</syscheck>"
+
+
+async def changes(lab: ScanLab, folder: Path, count: int = 1) -> list[str]:
+    events = [each["data"] for each in await lab.take("event", count)]
+    return sorted(f"{each['type']} {Path(each['path']).relative_to(folder)}" for each in events)
+
+
+def test_rows_are_those_of_a_stock_agent() -> None:
+    states = [body(each)["data"]["attributes"] for each in recorded("fim-sync") if each.endswith(b'"state"}')]
+    assert states and [file_row(each, 0).attributes for each in states] == states
+
+
+@played
+async def test_the_whole_agent_synchronizes_and_obeys_both_orders_to_scan(tmp_path: Path) -> None:
+    home, file = Home(tmp_path / "home"), write(tmp_path / "w/a", "one")
+    async with manager(ENTRY) as node:
+
+        async def sees(text: str) -> None:
+            await until(lambda: any(text.encode() in each for each in node.messages))
+
+        home.configure(node.port, more=syscheck(file.parent))
+        async with home.running():
+            await sees("integrity_check_global")
+            for text, order in (
+                ("one", b'#!-fim_file dbsync no_data {"begin":"","end":"~","id":1}'),
+                ("two", control.SYSCHECK_RESTART),
+                ("six", b"#!-req 1 syscheck restart"),
+            ):
+                file.write_text(text)
+                node.send(order)
+                await sees(hashlib.sha256(text.encode()).hexdigest())
+            node.send(b"#!-req 2 syscheck getconfig syscheck", b"#!-sca-dump:a:1")
+            await sees(f'"dir":"{file.parent}"')
+            await until(lambda: "sca, which is switched off" in home.told)
+
+
+@played
+async def test_realtime_follows_new_moved_and_replaced_folders(tmp_path: Path) -> None:
+    top = write(tmp_path / "w/d0", "").parent
+    async with scanning(tmp_path, syscheck(top, 'realtime="yes"')) as lab:
+        await lab.take("scan_end")
+        write(top / "d/e/a", "1")
+        assert await changes(lab, top) == ["added d/e/a"]
+        (top / "d").rename(top / "m")
+        assert await changes(lab, top, 2) == ["added m/e/a", "deleted d/e/a"]
+        (top / "m/e/a").chmod(0o4755)
+        (event,) = await lab.take("event")
+        assert (event["data"]["changed_attributes"], event["data"]["attributes"]["perm"]) == (
+            ["permission"],
+            "rwsr-xr-x",
+        )
+        shutil.rmtree(top)
+        assert await changes(lab, top, 2) == ["deleted d0", "deleted m/e/a"]
+        write(top / os.fsdecode(b"\xff"), "")
+        assert await changes(lab, top) == ["added \\xff"]
+
+
+@played
+async def test_too_many_notifications_start_a_scan(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(serve, "MAX_MARKED", 2)
+    async with scanning(tmp_path, syscheck(tmp_path, 'realtime="yes"')) as lab:
+        await lab.take("scan_end")
+        for name in "abcdef":
+            write(tmp_path / name, "")
+        assert await changes(lab, tmp_path, 6) == [f"added {name}" for name in "abcdef"]
+        assert lab.told("A full scan follows")
+
+
+@played
+async def test_options_choose_the_files_and_links_are_not_followed(tmp_path: Path) -> None:
+    own = syscheck(
+        tmp_path, 'recursion_level="1"', f'<ignore type="sregex">.log$</ignore><ignore>{tmp_path}/i</ignore>'
+    )
+    pushed = syscheck(tmp_path / "r*", 'restrict=".php$"')
+    async with scanning(tmp_path, own, pushed) as lab:
+        await lab.take("scan_end")
+        for name in "a a.log i/a d/a d/e/a r/a r/s/t/a.php".split():
+            write(tmp_path / name, "")
+        (tmp_path / "link").symlink_to("/")
+        os.mkfifo(tmp_path / "pipe")
+        lab.modules.configure(
+            configured(own, pushed + '<labels><label key="a">b</label></labels>')
+        )  # keeps the baseline
+        await lab.clock.advance(43200)
+        await lab.take("scan_end")
+        assert await changes(lab, tmp_path) == ["added a", "added d/a", "added link", "added r/s/t/a.php"]
+
+
+@played
+async def test_a_change_before_the_first_connection_is_reported_with_its_diff(tmp_path: Path) -> None:
+    files = [write(tmp_path / name, "a\nb\n") for name in ("open", "secret")]
+    more = f"<nodiff>{files[1]}</nodiff><file_limit><entries>2</entries></file_limit>"
+    async with scanning(tmp_path, syscheck(tmp_path, 'realtime="yes" report_changes="yes"', more)) as lab:
+        lab.room = 0
+        await lab.wait(lambda: lab.told("scan ended"))
+        for each in (*files, tmp_path / "third"):
+            write(each, "a\nc\n")
+        assert not lab.sent
+        lab.room = 1
+        await lab.wait(lambda: lab.told("<file_limit> of 2"))
+        assert [each["data"].get("content_changes") for each in await lab.take("event", 2)] == [
+            "2c2\n< b\n---\n> c\n",
+            None,
+        ]
+
+
+@pytest.mark.parametrize(
+    ("old", "new"), [("abc", "abxc"), ("abc", "c"), ("", "ab"), ("abcdef", "axcdyzf"), ("ab", "")]
+)
+def test_a_diff_is_that_of_the_program(tmp_path: Path, old: str, new: str) -> None:
+    files = [
+        write(tmp_path / name, "".join(f"{each}\n" for each in text))
+        for name, text in (("a", old), ("b", new))
+    ]
+    assert (
+        normal_diff(*map(Path.read_bytes, files))
+        == subprocess.run(["diff", *files], capture_output=True, text=True).stdout
+    )
+
+
+def audit_records(seconds: int, name: str, inode: int) -> str:
+    """Records in the kernel's form, written for this test."""
+    head = f"msg=audit({seconds}.120:81):"
+    return (
+        f'type=SYSCALL {head} arch=c000003e syscall=257 success=yes ppid=9 pid=12 auid=1000 uid=0 gid=0 euid=0 exe="/usr/bin/vi" key="wazuh_fim"\x1dUID="root"\n'
+        f'type=CWD {head} cwd="/root"\ntype=PATH {head} item=1 name={name.encode().hex().upper()} inode={inode} nametype=NORMAL\n'
+    )
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_author"),
+    [("", "", True), ("=yes", "=no", False), ("wazuh_fim", "x", False), ("inode=5", "inode=6", False), ("(900", "(100", False), ("pid=12", "pid=", False)],
+)  # fmt: skip
+def test_only_a_recent_successful_call_on_the_same_file_names_an_author(
+    old: str, new: str, is_author: bool
+) -> None:
+    authors = ChangeAuthors(str, str)
+    for line in audit_records(900, "../a b", 5).replace(old, new).encode().split(b"\n"):
+        authors.feed(line)
+    assert [bool(authors.take("/etc/a b", "5", 901)) for _ in range(2)] == [is_author, False]
+
+
+@played
+async def test_whodata_adds_its_rule_and_names_the_author(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write(tmp_path / "bin/auditctl", f'#!/bin/sh\necho "$@" >> {tmp_path}/calls\n').chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path / "bin"))
+    monkeypatch.setattr(audit_collect, "AUDIT_LOG", log := write(tmp_path / "audit.log", ""))
+    file = write(tmp_path / "w/a b", "1")
+    async with scanning(tmp_path, syscheck(file.parent, 'whodata="yes"')) as lab:
+        await lab.take("scan_end")
+        write(log, audit_records(2**33, file.name, file.stat().st_ino)).rename(tmp_path / "audit.log.1")
+        log.touch()
+        write(file, "2")
+        data = (await lab.take("event"))[0]["data"]
+        assert (data["mode"], data["audit"]["process_name"], data["audit"]["audit_uid"]) == (
+            "whodata",
+            "/usr/bin/vi",
+            "1000",
+        )
+        file.unlink()
+        assert (await lab.take("event"))[0]["data"]["mode"] == "realtime"
+    assert (tmp_path / "calls").read_text().splitlines() == [
+        f"-{each} {file.parent} -p wa -k wazuh_fim" for each in "wW"
+    ]
