@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import socket
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from garrison.channel.journal_store import EventJournal
 from garrison.channel.ports import AgentEvent, AgentServerDependencies
 from garrison.channel.server import AgentServer
 from garrison.config.model import InternalOptions, RemoteConfig
@@ -42,7 +43,13 @@ class Bundle:
 class Node:
     """Test doubles for the parts of a node. They record each call."""
 
-    def __init__(self, tmp_path: Path, options: InternalOptions | None = None, **config: Any) -> None:
+    def __init__(
+        self,
+        tmp_path: Path,
+        options: InternalOptions | None = None,
+        journal: EventJournal | None = None,
+        **config: Any,
+    ) -> None:
         self.known = {agent.id: agent for agent in (WEB, DB, BY_ADDRESS)}
         self.in_engine = {LATE.id: LATE}
         self.clock = FakeClock()
@@ -58,9 +65,11 @@ class Node:
         self.free = asyncio.Event()
         self.free.set()
         self.config = RemoteConfig(local_ip="127.0.0.1", port=free_port(), **config)
+        self.unwritten: list[Callable[[], None]] = []
         deps = AgentServerDependencies(
             keys=self, bundles=self, statuses=self, cluster=self, events=self,
             clock=self.clock, entropy=SeededEntropy(), counter_file=tmp_path / "rids/sender_counter",
+            journal=journal, after_written=self.unwritten.append,
         )  # fmt: skip
         usual = InternalOptions(remoted_response_timeout_s=5, garrison_admit_per_s=0)
         self.server = AgentServer(self.config, options or usual, deps)
@@ -113,6 +122,11 @@ class Node:
         if self.keep_events:
             self.events += batch
         return self.free.is_set()
+
+    def write(self) -> None:
+        """Report all events so far as written."""
+        while self.unwritten:
+            self.unwritten.pop(0)()
 
     async def room(self) -> None:
         await self.free.wait()

@@ -218,9 +218,7 @@ def test_an_agent_that_pings_and_never_reads_ends_itself_alone(tmp_path: Path) -
             )
             node.server.driver.send_buffer_bytes = -1
             for _ in range(2):
-                peer.process(
-                    encode_frame(b"#ping") * 60_000, node.server.driver.now(), node.server.driver.at()
-                )
+                peer.process([b"#ping"] * 60_000, node.server.driver.now(), node.server.driver.at())
             await until(lambda: len(node.server.driver.handover.peers) == 1)
             node.server.driver.send_buffer_bytes = 1 << 17
             good.send(b"1:a:undisturbed")

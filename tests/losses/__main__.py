@@ -24,7 +24,7 @@ def main() -> int:
     for form in [given.form] if given.form else FORMS:
         rows = play(form, names, folder=given.folder, say=lambda text: print(text, flush=True))
         print(f"\n{as_text(form, rows)}\n", flush=True)
-        wrong += [f"{form}: {fault}" for fault in unexpected(rows)]
+        wrong += [f"{form}: {fault}" for fault in unexpected(form, rows)]
     print(f"lines were lost where none may be: {', '.join(wrong)}" if wrong else "all is well")
     return 1 if wrong else 0
 

@@ -23,6 +23,7 @@ SETTLED_AFTER_S = 15.0
 FORMS = {
     "one process": {"garrison.acceptors": 0, "garrison.analyzers": 0},
     "several": {"garrison.acceptors": 2, "garrison.analyzers": 1},
+    "without receipts": {"garrison.acceptors": 0, "garrison.analyzers": 0, "garrison.receipts": 0},
     "agents over UDP": {"garrison.acceptors": 0, "garrison.analyzers": 0},
 }
 Fault = Callable[[Site], None]
@@ -131,7 +132,8 @@ FAULTS: dict[str, Fault] = {
 NEEDS_DISK = {full_disk, hanging_disk, restart_on_hanging_disk, failing_disk}
 NEEDS_PROCESSES = {"kill -9 of an acceptor", "kill -9 of the analyzer"}
 MAY_LOSE = {"kill -9 of an acceptor", "kill -9 of the node"}
-"""These faults may lose lines, because the protocol does not acknowledge events."""
+"""Without receipts, these faults lose the lines that wait in the kernel."""
+WITH_RECEIPTS = {"one process", "several"}
 
 
 @dataclass(frozen=True)
@@ -208,6 +210,6 @@ def as_text(form: str, rows: Sequence[Row]) -> str:
     )
 
 
-def unexpected(rows: Sequence[Row]) -> list[str]:
+def unexpected(form: str, rows: Sequence[Row]) -> list[str]:
     """Return the faults that lost lines although they must not."""
-    return [row.fault for row in rows if row.lost and row.fault not in MAY_LOSE]
+    return [row.fault for row in rows if row.lost and (form in WITH_RECEIPTS or row.fault not in MAY_LOSE)]

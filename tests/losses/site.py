@@ -34,17 +34,17 @@ Line = tuple[str, int]
 
 
 class Reader:
-    """The numbered lines in the files of one output, each read once, also after its day was compressed."""
+    """The numbered lines in the files of one output on all nodes, each read once, also after its day was compressed."""
 
-    def __init__(self, folder: Path) -> None:
-        self._folder = folder
+    def __init__(self, folder: Path, output: str) -> None:
+        self._folder, self._output = folder, output
         self._read: Counter[str] = Counter()
         self.seen: Counter[Line] = Counter()
 
     def look(self) -> None:
         """Read the lines that were added since the last call."""
-        for path in sorted(self._folder.glob("2*/*/*.json*")):
-            name = path.name.removesuffix(".gz")
+        for path in sorted(self._folder.glob(f"m*/logs/{self._output}/2*/*/*.json*")):
+            name = str(path).removesuffix(".gz")
             with (
                 contextlib.suppress(OSError),
                 gzip.open(path) if path.suffix == ".gz" else path.open("rb") as file,
@@ -58,11 +58,13 @@ class Reader:
 
 @dataclass
 class Site:
-    """The node and its agents. `options` are internal options of the node, such as `garrison.acceptors`."""
+    """The node and its agents. `options` are internal options of all, such as `garrison.acceptors`."""
 
     folder: Path
     options: dict[str, int]
     protocol: str = "tcp"
+    has_worker: bool = False
+    """Adds a second node, which the agents try first."""
     written: dict[str, int] = field(default_factory=dict)
     """How many lines each agent's log holds."""
     disk: LoopDisk | None = None
@@ -71,34 +73,37 @@ class Site:
     def build(self) -> None:
         """Create the home folders without starting a process."""
         hosts = Loopback()
-        address, home = hosts.add("m1"), self.folder / "m1"
+        addresses = {name: hosts.add(name) for name in ("m1", "m2")[: 1 + self.has_worker]}
+        address, home = addresses["m1"], self.folder / "m1"
         port, engine_port, agent_port, enroll_port = free_ports(4)
-        must(
-            *GARRISON, "init", "manager", "--home", str(home), "--node-name", "m1", "--bind", address,
-            "--key", KEY, "--no-password", "--logall", "--port", str(port), "--engine-port", str(engine_port),
-            "--agent-port", str(agent_port), "--enroll-port", str(enroll_port),
-            "--api-port", "off", "--console-port", "off",
-        )  # fmt: skip
+        self.nodes = []
+        for name, own in addresses.items():
+            place = self.folder / name
+            must(
+                *GARRISON, "init", "manager", "--home", str(place), "--node-name", name, "--bind", own,
+                "--node-type", "master" if name == "m1" else "worker", "--nodes", address,
+                "--key", KEY, "--no-password", "--logall", "--port", str(port), "--engine-port", str(engine_port),
+                "--agent-port", str(agent_port), "--enroll-port", str(enroll_port),
+                "--api-port", "off", "--console-port", "off",
+            )  # fmt: skip
+            self._configure(place)
+            self.nodes.append(Machine(name, own, place, [*GARRISON, "node", "--home", str(place)]))
         (home / "etc/rules/losses.xml").write_text(RULE)
-        self._speak(home)
-        with (home / "etc/local_internal_options.conf").open("a") as file:
-            file.writelines(f"{name}={value}\n" for name, value in self.options.items())
         try:
             self.disk = LoopDisk(home / "logs", self.folder / "logs.img")
         except (OSError, subprocess.SubprocessError) as error:
             self.why_no_disk = str(error)
-        self._words = [*GARRISON, "node", "--home", str(home)]
-        self.node = Machine("m1", address, home, self._words)
-        self.readers = {name: Reader(home / "logs" / name) for name in OUTPUTS}
+        self.node, self._words = self.nodes[0], self.nodes[0].words
+        self.readers = {name: Reader(self.folder, name) for name in OUTPUTS}
         self.agents = {}
         for number in range(AGENTS):
             name, log = f"a{number + 1}", self.folder / f"a{number + 1}.log"
             must(
                 *GARRISON, "init", "agent", "--home", str(self.folder / name), "--name", name, "--log", str(log),
-                "--enroll-port", str(enroll_port), "--manager", f"{address}:{agent_port}",
+                "--enroll-port", str(enroll_port), *(f"--manager={each.address}:{agent_port}" for each in self.nodes[::-1]),
                 "--max-retries", "2", "--retry-interval", "1", "--notify-time", "5",
             )  # fmt: skip
-            self._speak(self.folder / name)
+            self._configure(self.folder / name)
             log.touch()
             self.written[name] = 0
             words = [*GARRISON, "agent", "--home", str(self.folder / name)]
@@ -107,7 +112,9 @@ class Site:
         self._stopped = threading.Event()
         self._writer = threading.Thread(target=self._write_lines, daemon=True)
 
-    def _speak(self, home: Path) -> None:
+    def _configure(self, home: Path) -> None:
+        with (home / "etc/local_internal_options.conf").open("a") as file:
+            file.writelines(f"{name}={value}\n" for name, value in self.options.items())
         conf = home / "etc/ossec.conf"
         conf.write_text(
             conf.read_text().replace("<protocol>tcp</protocol>", f"<protocol>{self.protocol}</protocol>")
@@ -117,12 +124,17 @@ class Site:
 
     def start(self) -> None:
         """Start the node and the agents, and begin to write lines."""
-        self.node.start()
-        self.until(lambda: (self.status() or {}).get("ready"), 120, "the node is ready")
+        for node in self.nodes:
+            self.start_ready(node)
         for agent in self.agents.values():
             agent.start()
         self.until_well()
         self._writer.start()
+
+    def start_ready(self, node: Machine) -> None:
+        """Start a node, and wait until its ports are open."""
+        node.start()
+        self.until(lambda: (self.status(node) or {}).get("ready"), 120, "the node is ready")
 
     def start_node(self, zone: str = "") -> None:
         """Starts the node, in a time zone of its own if one is given."""
@@ -151,7 +163,7 @@ class Site:
     def close(self) -> None:
         """End all processes; only the folder remains."""
         self._stopped.set()
-        for machine in (*self.agents.values(), self.node):
+        for machine in (*self.agents.values(), *self.nodes[::-1]):
             if machine.process is not None:
                 end(machine.process)
         end_engine(self.node)
@@ -172,16 +184,16 @@ class Site:
 
     # -- state
 
-    def ask(self, command: str) -> dict[str, Any] | None:
+    def ask(self, command: str, node: Machine | None = None) -> dict[str, Any] | None:
         """The node's answer; None while it gives none."""
         try:
-            return dict(exchange(self.node.home, command, {}, timeout_s=30.0))
+            return dict(exchange((node or self.node).home, command, {}, timeout_s=30.0))
         except GarrisonError:
             return None
 
-    def status(self) -> dict[str, Any] | None:
+    def status(self, node: Machine | None = None) -> dict[str, Any] | None:
         """Return the node's status."""
-        return self.ask("status")
+        return self.ask("status", node)
 
     def told(self) -> int:
         """Return the number of events that the node reports as lost."""
@@ -220,7 +232,9 @@ class Site:
                 status is not None
                 and status["open"]
                 and status["engine"] == "connected"
-                and status["agents"] == len(self.agents)
+                and status["agents"]
+                + sum((self.status(each) or {}).get("agents", 0) for each in self.nodes[1:])
+                == len(self.agents)
                 and all(row["open"] for row in status["processes"])
             )
 

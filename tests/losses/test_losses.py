@@ -19,7 +19,7 @@ def test_no_line_is_lost(tmp_path: Path) -> None:
     if not rows:
         pytest.skip(told[0])
     assert all(row.sent > 500 for row in rows)
-    assert not unexpected(rows), as_text("several", rows)
+    assert not unexpected("several", rows), as_text("several", rows)
 
 
 def test_the_table() -> None:
@@ -27,7 +27,8 @@ def test_the_table() -> None:
         Row("restart", 1000, 1000, 999, 1, 2, 0),
         Row("kill -9 of the node", 1000, 900, 900, 100, 0, 90),
     ]
-    assert unexpected(rows) == ["restart"]
+    assert len(unexpected("several", rows)) == 2
+    assert unexpected("without receipts", rows) == ["restart"]
     assert as_text("one process", rows).splitlines()[2] == (
         "| restart             | 1000 | 1000     | 999     | 1    | 2       | 0            |"
     )

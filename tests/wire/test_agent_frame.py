@@ -1,12 +1,11 @@
-"""The number of frames in received data, before they are decoded."""
+"""Frames of a stream."""
 
 from __future__ import annotations
 
-from garrison.wire.agent_frame import MAX_COUNTED_FRAMES, count_frames, encode_frame
+from garrison.wire.agent_frame import FrameReader, encode_frame
 
 
-def test_the_frames_that_begin_in_a_read() -> None:
-    frames = encode_frame(b"a") + encode_frame(b"") + encode_frame(b"b" * 300)
-    assert count_frames(frames) == count_frames(frames[:-200]) == 3
-    assert count_frames(b"x") == count_frames(b"\xff" * 100) == 1
-    assert count_frames(bytes(65536)) == MAX_COUNTED_FRAMES
+def test_an_incomplete_frame_waits_for_its_rest() -> None:
+    reader, frames = FrameReader(), encode_frame(b"a") + encode_frame(b"") + encode_frame(b"b" * 300)
+    assert reader.feed(frames[:-200]) == [b"a", b""] and reader.buffered_bytes == 104
+    assert reader.feed(frames[-200:]) == [b"b" * 300]

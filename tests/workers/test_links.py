@@ -126,7 +126,7 @@ def test_an_end_that_does_not_read_is_cut_off() -> None:
 
 
 def event(number: int, size: int = 10) -> event_batch.Event:
-    return ("1", b"[001] (web01) any->/x", b"%d " % number + b"y" * size, 1.0)
+    return ("1", b"[001] (web01) any->/x", b"%d " % number + b"y" * size, 1.0, b"")
 
 
 class Room:

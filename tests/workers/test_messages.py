@@ -23,6 +23,7 @@ from garrison.workers import messages as m
 AGENT = Agent(id="001", name="web01", ip="any", key="a" * 64, groups=("web", "db"), added_at=1.5)
 SAMPLES: dict[Any, list[m.Message]] = {
     m.ToAcceptor: [
+        m.EventsWritten(7),
         m.BeginAcceptor(0, "acceptor 1", "/h", RemoteConfig(allowed_ips=("1.2.3.4",)), InternalOptions(), (), ("full",)),
         m.HandOver("why"),
         m.RefuseNewAgents("why"),
@@ -76,6 +77,7 @@ SAMPLES: dict[Any, list[m.Message]] = {
         m.EndChild(),
     ],
     m.FromAnalyzer: [
+        m.EventsWritten(7),
         m.Alerts(AlertBatch(5, 3, (b'{"full_log":"\xff"}',))),
         m.ChildAnswer(1, m.Reloaded(True)),
         m.Alerts(AlertBatch(0, 1, (b"{}",))),
@@ -147,7 +149,11 @@ def test_any_bytes_give_a_message_or_a_refusal(data: bytes) -> None:
 
 
 EVENT = st.tuples(
-    st.characters(max_codepoint=255), st.binary(max_size=40), st.binary(max_size=90), st.floats(0, 2e9)
+    st.characters(max_codepoint=255),
+    st.binary(max_size=40),
+    st.binary(max_size=90),
+    st.floats(0, 2e9),
+    st.binary(max_size=30),
 )
 
 
@@ -162,9 +168,9 @@ def test_batches_come_back(events: list[event_batch.Event]) -> None:
     "batch",
     [
         [],
-        [("1", b"", b"", 0.0)] * (event_batch.MAX_EVENTS + 1),
-        [("12", b"", b"", 0.0)],
-        [("1", "", b"", 0.0)],
+        [("1", b"", b"", 0.0, b"")] * (event_batch.MAX_EVENTS + 1),
+        [("12", b"", b"", 0.0, b"")],
+        [("1", "", b"", 0.0, b"")],
     ],
 )
 def test_batches_are_bounded_and_typed(batch: list[Any]) -> None:

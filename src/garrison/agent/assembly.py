@@ -24,6 +24,7 @@ def session_settings(config: AgentConfig, version: str) -> SessionSettings:
     return SessionSettings(
         servers=client.servers,
         version=version,
+        wants_receipts=bool(internal.garrison_receipts),
         notify_time_s=client.notify_time_s,
         time_reconnect_s=client.time_reconnect_s,
         force_reconnect_interval_s=client.force_reconnect_interval_s,

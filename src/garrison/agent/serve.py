@@ -27,6 +27,7 @@ from garrison.agent.connection.link_client import AgentLink
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.connection.session import AgentSession
 from garrison.agent.connection.session_client import AgentSessionDriver
+from garrison.agent.connection.spool_store import AgentSpool, SourceProgress
 from garrison.agent.key_client import KeyClient
 from garrison.agent.load import detect_uname, load_config
 from garrison.agent.log import AgentLog
@@ -90,6 +91,7 @@ class AgentRun:
         self._log = AgentLog(logger, clock)
         self._store = AgentStore(home)
         self._link = AgentLink(self._store.counters, entropy, self._log.write)
+        self._spool = AgentSpool(self._store.spool, entropy, self._log.write)
         self._task_set = TaskSet("agent")
         self._ended = asyncio.Event()
         self._outcome = RunOutcome.STOPPED
@@ -140,7 +142,10 @@ class AgentRun:
         self._log.info(f"Started (pid: {os.getpid()}).")
         session = AgentSession(settings, facts(uname, config, self._store.shared_sums()), entry)
         buffer: EventBuffer[QueuedEvent] = EventBuffer(buffer_settings(config))
-        self._driver = AgentSessionDriver(session, self._link, buffer, self._clock, self._log, self._perform)
+        buffer.put_back(self._spool.open())
+        self._driver = AgentSessionDriver(
+            session, self._link, buffer, self._spool, self._clock, self._log, self._perform
+        )
         self._responder = Responder(self._home, self._clock, self._log.write, self._order_restart)
         self._queue = LocalQueue(self._home / "queue/sockets/queue", self._driver.offer)
         self._queue.open()
@@ -180,8 +185,10 @@ class AgentRun:
             offer=self._driver.offer,
             room=self._driver.room,
         )
-        collector = Collector(dependencies, self._saved, self._saved_cursor)
+        collector = Collector(dependencies, *(self._spool.stored or (self._saved, self._saved_cursor)))
         collector.configure(config.localfiles)
+        self._spool.progress = lambda: SourceProgress(collector.positions(), collector.journal.cursor)
+        self._spool.commit(self._clock.monotonic(), is_forced=True)
         self._log.write(c.AgentLogLine("INFO", f"Started (pid: {os.getpid()}).", LOGCOLLECTOR))
         return collector
 
@@ -212,14 +219,18 @@ class AgentRun:
         await self._scans.end()
         await self._responder.end()
         self._driver.close_connection()
+        self._spool.commit(self._clock.monotonic(), is_forced=True)
         try:
-            self._store.save_positions(self._collector.positions())
-            self._store.save_cursor(self._collector.journal.cursor)
+            if self._spool.is_stored:
+                self._store.save_positions(self._collector.positions())
+                self._store.save_cursor(self._collector.journal.cursor)
+                self._spool.close(is_progress_saved=True)
             self._store.remove_state()
         except (StoreError, OSError) as error:
             self._log.error(str(error))
         self._collector.close()
         self._link.close()
+        self._spool.close()
 
     # Commands of the session
 
@@ -285,10 +296,14 @@ class AgentRun:
             self._configuration.reload()
 
     async def _save_positions(self) -> None:
-        if (positions := self._collector.positions()) != self._saved:
+        self._spool.commit(self._clock.monotonic(), is_forced=True)
+        if not self._spool.is_stored:
+            return
+        positions, cursor = self._spool.progress()
+        if positions != self._saved:
             await asyncio.to_thread(self._store.save_positions, positions)
             self._saved = positions
-        if (cursor := self._collector.journal.cursor) != self._saved_cursor:
+        if cursor != self._saved_cursor:
             await asyncio.to_thread(self._store.save_cursor, cursor)
             self._saved_cursor = cursor
 

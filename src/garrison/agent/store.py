@@ -33,6 +33,7 @@ class AgentStore:
         self.state = home / "var/run/wazuh-agentd.state"
         self.positions = home / "queue/logcollector/positions.json"
         self.journal_cursor = home / "queue/logcollector/journal-cursor"
+        self.spool = home / "queue/event-spool.db"
         self.counters = home / "queue/rids/sender_counter"
 
     def make_folders(self) -> None:

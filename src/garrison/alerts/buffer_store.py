@@ -234,7 +234,7 @@ class OutputBuffers:
         failure: StoreError | None = None
         for store in self._stores.values():
             try:
-                store.flush()
+                store.flush(syncs=self._plan.syncs_each_flush)
             except StoreError as error:
                 failure = failure or error
         if failure is None and self._has_unwritten:

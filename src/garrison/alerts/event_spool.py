@@ -36,7 +36,7 @@ class SpoolLines:
         if len(sources) + len(rules) > MAX_CACHED:
             sources.clear()
             rules.clear()
-        for (queue, origin, message, at), verdict in events:
+        for (queue, origin, message, at, _), verdict in events:
             event, rule = verdict.event, verdict.rule
             source = sources.get(origin) or self._source(origin, event)
             if source is None:

@@ -13,7 +13,7 @@ from garrison.alerts.rotation import (
     OutputStream,
     Rotation,
 )
-from garrison.config.model import ManagerConfig
+from garrison.config.model import JournalMode, ManagerConfig
 
 MiB = 1 << 20
 NO_ROTATION = Rotation()
@@ -43,6 +43,8 @@ class SinkPlan:
     """Half writes smaller batches; twice shows alerts later."""
     sync_every_s: float = 1.0
     """Half syncs the disk twice as often; twice may lose more alerts in a power failure."""
+    syncs_each_flush: bool = False
+    """Events count as written only after a sync."""
     retry_after_s: float = 1.0
     """Half tries a full disk twice as often; twice continues later when the disk works again."""
     close_days_after_s: float = 10.0
@@ -71,6 +73,7 @@ def sink_plan(config: ManagerConfig) -> SinkPlan:
     wanted, internal = config.global_, config.internal
     return SinkPlan(
         spool=config.history.keeps_events,
+        syncs_each_flush=internal.garrison_event_journal == JournalMode.SYNCED,
         alerts_json=wanted.jsonout_output,
         alerts_text=wanted.alerts_log,
         custom_layout=wanted.custom_alert_output.encode() if wanted.custom_alert_output else None,

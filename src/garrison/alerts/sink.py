@@ -72,7 +72,7 @@ class AlertSink(OutputBuffers):
             log.warning("alerts.json and alerts.log are both disabled: no alerts are written")
         await super().run(stop)
 
-    def write(self, verdict: Verdict) -> bytes | None:
+    def write(self, verdict: Verdict, event_id: bytes = b"") -> bytes | None:
         """Add one verdict to every output that needs it; return the line for alerts.json if there is an alert."""
         if self._clock.monotonic() >= self._rotation_due_s:
             self._rotate(self._clock.now())
@@ -87,6 +87,8 @@ class AlertSink(OutputBuffers):
         alert: bytes | None = None
         if is_alert:
             alert = self._lines.alert(verdict, alert_id)
+            if event_id:
+                alert = b'%b,"event_id":"%b"}\n' % (alert[:-2], event_id)
             self._tally.accept(verdict.level, event.at)
             self._write_alert(verdict, alert, alert_id, when)
         if is_kept:

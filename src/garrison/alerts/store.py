@@ -169,7 +169,7 @@ class StreamStore:
         self._writing.extend(self._waiting)
         self._waiting = []
 
-    def flush(self) -> None:
+    def flush(self, *, syncs: bool = False) -> None:
         """Write all passed records; on an error raise `StoreError` and keep the rest for the next flush."""
         try:
             while self._writing:
@@ -178,6 +178,8 @@ class StreamStore:
                 while batch.records:
                     self._write(batch)
                 self._writing.popleft()
+            if syncs:
+                self.sync()
         except OSError as error:
             self._discard_descriptor()
             path = self._logs / (self._writing[0].file.path if self._writing else self.stream.link_path)

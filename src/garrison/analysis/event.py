@@ -38,13 +38,14 @@ class Arrival(NamedTuple):
 
     `queue` is its one-character kind (`1` log line, `2` network syslog, `8` file integrity ...). `location` is
     unescaped: `[001] (web01) 10.0.0.5->/var/log/auth.log` from an agent, any other text from this host.
-    `at` is the time of receipt in seconds since 1970.
+    `at` is the time of receipt in seconds since 1970. Only the numbered events of Garrison agents have an `id`.
     """
 
     queue: str
     location: bytes
     message: bytes
     at: float
+    id: bytes = b""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -86,7 +86,8 @@ class AgentHandover:
     def end_all(self) -> None:
         """Tells every agent to connect anew, and ends all connections as `end` does."""
         for _, holder in self._connections.holders():
-            holder.send(control.FORCE_RECONNECT)
+            if not holder.session.messages.has_receipts:
+                holder.send(control.FORCE_RECONNECT)
         self._port.close()
         by_datagram = [holder for _, holder in self._connections.holders() if holder.is_udp]
         for peer in (*self.peers, *by_datagram):
@@ -210,7 +211,10 @@ class AgentHandover:
                 self.forget(peer)
             return
         self._draining.ask(peer, self._host.now())
-        peer.half_close()
+        if peer.session.messages.has_receipts:
+            peer.send(control.FORCE_RECONNECT)  # the agent closes after its last receipt
+        else:
+            peer.half_close()
 
     def linger(self, peer: TcpPeer) -> None:
         """Aborts the connection after `LINGER_FOR_S` when the peer has not received everything by then."""

@@ -13,11 +13,11 @@ from collections.abc import Callable
 
 from garrison.channel.peer_server import Peer, PeerHost, TcpPeer
 from garrison.channel.ports import AgentEvent, AgentServerDependencies
+from garrison.channel.receipt_server import EventReceipts
 from garrison.channel.status_server import StatusReporter
 from garrison.ground.limits.scheduler import FairScheduler
 from garrison.ground.log import ProgramAdapter
 from garrison.ground.tasks import TaskSet, first_of
-from garrison.wire.agent_frame import count_frames
 
 MAX_FULL_S = 10.0
 """Time without room for events until agents are handed over. Halving it moves agents after a short peak of load;
@@ -28,7 +28,7 @@ GATHER_FOR_S = 0.025
 processor's caches full of the others; doubling it delays every alert and answer."""
 
 MAX_GATHERED = 512
-"""Reads or events that are processed together. Halving it loses part of that saving; doubling it blocks the loop
+"""Peers or events that are processed together. Halving it loses part of that saving; doubling it blocks the loop
 longer."""
 
 MAX_RECEIVED_BYTES = 1 << 20
@@ -71,7 +71,9 @@ class EventIntake:
         self._on_recovery = on_recovery
         self._scheduler: FairScheduler[Peer] = FairScheduler()
         self._is_round_scheduled = False
-        self._received: list[tuple[TcpPeer, bytes]] = []
+        self._received: dict[TcpPeer, list[bytes]] = {}
+        self._received_at = 0.0
+        self.receipts = deps.journal and EventReceipts(deps.journal, deps.after_written, self._schedule_round)
         self._received_bytes = 0
         self._received_frames = 0
         self._events: list[AgentEvent] = []
@@ -91,26 +93,35 @@ class EventIntake:
         """Keeps the data of a greeted agent; `TcpPeer.process` gets it within `GATHER_FOR_S`."""
         if not self._received:
             asyncio.get_running_loop().call_later(GATHER_FOR_S, self.process_received)
-        self._received.append((peer, data))
+            self._received_at = self._host.at()
+        envelopes = peer.session.split(data)
+        if envelopes and self.receipts is not None:
+            self.receipts.keep(peer, envelopes, self._received_at)
+        self._received.setdefault(peer, []).extend(envelopes)
         self.reads += 1
-        self._received_frames += count_frames(data)
+        self._received_frames += len(envelopes)
         self._count()
         self._received_bytes += len(data)
         if len(self._received) >= MAX_GATHERED or self._received_bytes >= MAX_RECEIVED_BYTES:
             self.process_received()
 
+    def keep_datagram(self, peer: Peer, envelope: bytes, at: float) -> None:
+        """Stores a datagram with an event in the journal."""
+        if self.receipts is not None:
+            self.receipts.keep(peer, [envelope], at)
+
     def process_received(self) -> None:
         """Processes all data that was kept."""
         if self._reports.is_batching or not self._received:
             return
-        received, self._received = self._received, []
+        received, self._received = self._received, {}
         self._received_bytes = self._received_frames = 0
         self._reports.is_batching = True
         now, at = self._host.now(), self._host.at()
         try:
-            for peer, data in received:
+            for peer, envelopes in received.items():
                 try:
-                    peer.process(data, now, at)
+                    peer.process(envelopes, now, at)
                 except Exception:
                     # A bug of ours ends this connection and keeps the data of the others.
                     log.exception("The data of the agent at %s could not be processed.", peer.source)
@@ -119,6 +130,7 @@ class EventIntake:
             self._reports.is_batching = False
         self._reports.flush()
         self.pass_on()
+        self._schedule_round()
 
     # -- turns --------------------------------------------------------------------------------------------------
 
@@ -143,7 +155,7 @@ class EventIntake:
         while (peer := self._scheduler.next()) is not None:
             if peer not in self.paused:
                 self._host.perform(peer, peer.session.go_on(self._host.now(), self._host.at()))
-        self.pass_on()
+        self.checkpoint()
         if len(self._scheduler):
             self._schedule_round()
 
@@ -199,6 +211,12 @@ class EventIntake:
         if not self._is_full:
             self._is_full = True
             self._task_set.start(self._resume_when_there_is_room(), name="room")
+
+    def checkpoint(self) -> None:
+        """Passes all events to the node, and confirms them once they are written. No session may be in a step."""
+        self.pass_on()
+        if self.receipts is not None:
+            self.receipts.checkpoint(self._received)
 
     def _count(self) -> None:
         """Reports the total. A frame that waits counts as one event, because nearly all frames are events."""

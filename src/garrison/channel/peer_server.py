@@ -105,6 +105,8 @@ class PeerIntake(Protocol):
 
     def process_received(self) -> None: ...
 
+    def keep_datagram(self, peer: Peer, envelope: bytes, at: float) -> None: ...
+
     def deliver(self, peer: Peer, events: tuple[AgentEvent, ...]) -> None: ...
 
     def is_spent(self) -> bool: ...
@@ -246,13 +248,13 @@ class TcpPeer(asyncio.Protocol):
         if self.session.is_greeted:
             host.intake.receive(self, data)
         else:
-            self.process(data, host.now(), host.at())
+            self.process(self.session.split(data), host.now(), host.at())
 
-    def process(self, data: bytes, now: float, at: float) -> None:
-        """Processes data of the peer. Times as in `ChannelSession.receive`."""
+    def process(self, envelopes: list[bytes], now: float, at: float) -> None:
+        """Processes frames of the peer. Times as in `ChannelSession.receive`."""
         host = self._host
         later = self.session.is_bound and host.intake.is_spent()
-        effects = self.session.receive(data, now, at, later=later)
+        effects = self.session.take(envelopes, now, at, later=later)
         if len(effects) == 1 and isinstance(only := effects[0], Deliver):
             host.intake.deliver(self, only.events)  # most reads are events and nothing else
         else:
@@ -353,7 +355,10 @@ class TcpPeer(asyncio.Protocol):
         transport = self._transport
         if transport is not None and not transport.is_closing() and not self._is_half_closed:
             self._is_half_closed = True
-            transport.write_eof()
+            with contextlib.suppress(
+                OSError
+            ):  # the peer has reset the connection, which the next read reports
+                transport.write_eof()
 
     def abort(self) -> None:
         """Ends the connection at once. Data that the peer has not received is lost."""
@@ -447,8 +452,13 @@ class UdpPeers(asyncio.DatagramProtocol):
             return
         peer = self._peers.get(key) or self._unidentified.get(key) or UdpPeer(self._host, self, key)
         host = self._host
-        now = host.now()
-        host.perform(peer, peer.session.receive_datagram(data, now, host.at()))
+        now, at = host.now(), host.at()
+        effects = peer.session.take([data], now, at)
+        if effects and isinstance(
+            effects[0], Deliver
+        ):  # decrypted, so forged datagrams cannot fill the journal
+            host.intake.keep_datagram(peer, data, at)
+        host.perform(peer, effects)
         self._keep(peer, now)
 
     def _keep(self, peer: UdpPeer, now: float) -> None:

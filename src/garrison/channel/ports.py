@@ -9,6 +9,7 @@ from typing import Annotated, NamedTuple, Protocol
 
 from msgspec import Meta, Struct
 
+from garrison.channel.journal_store import EventJournal
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.questions import Count
@@ -28,6 +29,12 @@ class AgentEvent(NamedTuple):
     location: bytes
     text: bytes
     received_at: float
+    id: bytes = b""
+    """Only for a numbered event; see `wire.receipts.event_id`."""
+
+
+AfterWritten = Callable[[Callable[[], None]], None]
+"""Calls back when all events that were offered so far are analyzed and written."""
 
 
 class AgentTraffic(Struct, frozen=True):
@@ -152,3 +159,8 @@ class AgentServerDependencies:
 
     count: Callable[[int], None] = lambda total: None
     """Gets the number of events taken since the start after each read, so that a killed process leaves a true count."""
+
+    journal: EventJournal | None = None
+    """Without it, the server also offers no receipts."""
+
+    after_written: AfterWritten = lambda callback: None

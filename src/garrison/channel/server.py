@@ -79,6 +79,8 @@ class AgentServer:
         self._handover.expire(now)
         self.driver.counters.flush()
         self.driver.log_summaries()
+        if self.driver.intake.receipts is not None:
+            self.driver.intake.receipts.send_receipts()
         if not self._handover.reasons and not self.listening.is_set():
             try:
                 await self._listen()
@@ -87,7 +89,7 @@ class AgentServer:
 
     async def _end(self) -> None:
         await self._handover.close_all()
-        self.driver.intake.pass_on()
+        self.driver.intake.checkpoint()
         await asyncio.to_thread(self.driver.counters.flush_all)
         await self._handover.checks.end()
         await self.driver.task_set.end()

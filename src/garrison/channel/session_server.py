@@ -97,6 +97,7 @@ class SessionDriver:
             verify_counters=self._options.remoted_verify_msg_id == STRICT,
             asks_on_old_counters=self._options.remoted_verify_msg_id == QUESTION,
             is_udp=is_udp,
+            offers_receipts=self._deps.journal is not None and not is_udp,
         )
 
     # -- services for sockets -----------------------------------------------------------------------------------

@@ -64,6 +64,7 @@ class Home:
     archives_json = _HomePath("logs/archives/archives.json")
     archives_log = _HomePath("logs/archives/archives.log")
     firewall = _HomePath("logs/firewall")
+    fatal_events = _HomePath("logs/fatal-events.json")
     dead_letters = _HomePath("logs/outputs")
 
     # State
@@ -79,6 +80,7 @@ class Home:
     sender_counter = _HomePath("queue/rids/sender_counter")
     unwritten_alerts = _HomePath("queue/alerts-unwritten")
     """Alerts and archive records that could not be written before the node ended."""
+    event_journal = _HomePath("queue/event-journal")
     output_state = _HomePath("queue/outputs")
     drain_mark = _HomePath("queue/drained.json")
     known_nodes = _HomePath("queue/known_nodes.json")

@@ -52,6 +52,8 @@ TABLE: dict[str, tuple[str, int, int]] = {
     "garrison.low_disk_mb": ("garrison_low_disk_mb", 0, 1048576),
     "garrison.admit_per_s": ("garrison_admit_per_s", 0, 100000),
     "garrison.most_agents": ("garrison_max_agents", 0, 1000000),
+    "garrison.event_journal": ("garrison_event_journal", 0, 3),
+    "garrison.receipts": ("garrison_receipts", 0, 1),
     "garrison.acceptors": ("garrison_acceptors", 0, 64),
     "garrison.analyzers": ("garrison_analyzers", 0, 1),
     "garrison.engine_away_close": ("garrison_engine_away_close_s", 0, 86400),

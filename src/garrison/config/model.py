@@ -7,12 +7,22 @@ Defaults and ranges: spec/cluster.md 1.1 (`<cluster>`), spec/agent-channel.md 2.
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from enum import IntEnum
 from typing import Literal
 
 from garrison.config.outputs.model import OutputConfig
 from garrison.config.sections.scans import ScansConfig
 
 Protocol = Literal["tcp", "udp"]
+
+
+class JournalMode(IntEnum):
+    """The values of `garrison.event_journal`."""
+
+    OFF = 0
+    MEMORY = 1
+    DISK = 2
+    SYNCED = 3
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -307,6 +317,10 @@ class InternalOptions:
     twice as many load the node more."""
     garrison_max_agents: int = 0
     """Maximum number of agents of a node (ours); 0: as many as its limit of open files allows."""
+    garrison_event_journal: int = 1
+    """The place of the event journal (ours). 0: none; 1: shared memory; 2: queue/; 3: queue/, synced to the disk."""
+    garrison_receipts: int = 1
+    """1: an agent asks its manager for receipts (ours); 0: it sends exactly the messages of a stock agent."""
     garrison_acceptors: int | None = None
     """Number of processes for agent connections (ours); 0: only the node's own process; None: the node decides."""
     garrison_analyzers: int | None = None

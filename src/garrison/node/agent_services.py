@@ -35,6 +35,8 @@ def make_agent_server(node: Node) -> AgentServer | AcceptorPool | None:
         entropy=node.entropy,
         counter_file=node.home.sender_counter,
         count=partial(node.event_counts.note, SERVER),
+        journal=node.event_journals.agents,
+        after_written=pipeline.after_written,
     )
     options = replace(node.config.internal, garrison_max_agents=node.plan.max_agents)
     if not node.plan.acceptors:
@@ -48,6 +50,7 @@ def make_agent_server(node: Node) -> AgentServer | AcceptorPool | None:
         take=pipeline.offer_batch,
         has_room=pipeline.has_room,
         taken=lambda number: node.event_counts.read(FIRST_ACCEPTOR + number),
+        recover=node.event_journals.recover,
     )
 
 

@@ -79,7 +79,7 @@ class Analysis:
         pipeline = EventPipeline(
             ruleset_reloader.analyzer, outputs, lambda: clock.now().timestamp(), self._rule_orders
         )
-        outputs.written = partial(counts.note, WRITTEN)
+        pipeline.count_written = partial(counts.note, WRITTEN)
         pipeline.count_own = partial(counts.note, HUB)
         pipeline.ask = lambda request: self._connected().ask(request)
         ruleset_reloader.swap = pipeline.swap
@@ -94,6 +94,11 @@ class Analysis:
     def _connected(self) -> ResponseSender:
         assert self._responding is not None, "events come after `connect`"
         return self._responding
+
+    def ban(self, event_id: bytes) -> None:
+        """Skip an event that ended this process. `AnalyzerEvents` drops those that end an analyzer process."""
+        if isinstance(self.pipeline, EventPipeline):
+            self.pipeline.recent.fatal.add(event_id)
 
     def use_responses(self, config: ManagerConfig) -> None:
         """Order the active responses of `config` from the next event on."""

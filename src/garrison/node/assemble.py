@@ -63,6 +63,7 @@ from garrison.node.parts import LazyPart, build_all
 from garrison.node.status import NodeStatus
 from garrison.outputs.serve import OutputSet
 from garrison.pipeline.event_counts_store import EventCounts, KillLoss
+from garrison.pipeline.journal_serve import NodeJournals
 from garrison.pipeline.logtest import LogTestSessions
 from garrison.pipeline.logtest_server import LogTestServer
 from garrison.pipeline.response_serve import ResponseSender, table_of
@@ -93,6 +94,16 @@ def _make_analysis(node: Node) -> Analysis:
     )
 
 
+def _make_event_journals(node: Node) -> NodeJournals:
+    mode, analysis = node.config.internal.garrison_event_journal, node.analysis
+    return NodeJournals(node.home, mode, analysis.pipeline, node.registry.agent, analysis.ban, node.clock)
+
+
+def _count_kill_loss(node: Node) -> KillLoss:
+    unwritten = node.event_counts.begin()
+    return KillLoss(max(0, unwritten - node.event_journals.recover()), node.clock.monotonic())
+
+
 def _make_responding(node: Node) -> ResponseSender:
     delivery = Delivery(node.link, node.status_table, node.agents)
     return ResponseSender(node.home.root, delivery, node.status_table, node.clock, node.restart)
@@ -100,7 +111,7 @@ def _make_responding(node: Node) -> ResponseSender:
 
 def _make_syslog(node: Node) -> list[SyslogServer]:
     remotes = [remote for remote in node.config.remotes if remote.connection == "syslog"]
-    return [SyslogServer(each, node.config.internal, node.analysis.pipeline, node.clock) for each in remotes]
+    return [SyslogServer(each, node.config.internal, node.event_journals, node.clock) for each in remotes]
 
 
 def _make_logtest(node: Node) -> LogTestServer | None:
@@ -174,9 +185,8 @@ class Node:
 
     # Events and agents
     event_counts: LazyPart[EventCounts] = LazyPart(lambda node: EventCounts(node.home.root))
-    killed: LazyPart[KillLoss] = LazyPart(
-        lambda node: KillLoss(node.event_counts.begin(), node.clock.monotonic())
-    )
+    killed: LazyPart[KillLoss] = LazyPart(_count_kill_loss)
+    event_journals: LazyPart[NodeJournals] = LazyPart(_make_event_journals)
     plan: LazyPart[ProcessPlan] = LazyPart(lambda node: plan_processes(read_limits(), node.config.internal))
     analysis: LazyPart[Analysis] = LazyPart(_make_analysis)
     agents: LazyPart[AgentServer | AcceptorPool | None] = LazyPart(make_agent_server)

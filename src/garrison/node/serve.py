@@ -18,7 +18,7 @@ from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import GarrisonError
 from garrison.ground.garbage import collect_rarely
-from garrison.ground.tasks import Stop, TaskSet, every, pause
+from garrison.ground.tasks import Stop, TaskSet, every, first_of, pause
 from garrison.node.assemble import Node
 from garrison.node.group_faults_collect import CHECK_EVERY_S
 
@@ -37,6 +37,10 @@ SAMPLE_EVERY_S = 2.0
 ENDED_WITHIN_S = 30.0
 """Time for the ports to end, and then for the parts behind them. Halved, events that are still read may be lost;
 doubled, a part that hangs delays a restart for longer."""
+
+REPLAY_WITHIN_S = 10.0
+"""The ports wait this long for the replay of the event journal. Halved, new events may overtake old ones; doubled, a
+node with a failing disk opens its API later."""
 
 RESTART = 75
 """Exit status of a node that must be started again."""
@@ -75,6 +79,7 @@ async def serve(home: Home, clock: Clock, entropy: Entropy) -> int:
     except GarrisonError as error:
         return _failed(error)
     node.event_counts.end()
+    node.event_journals.end(has_all_events=node.acceptor_pool is None or node.acceptor_pool.is_handed_on())
     log.info("Ended.")
     return RESTART if node.restart_requested else 0
 
@@ -178,7 +183,8 @@ def _start_stores(node: Node, level: _Level, clock: Clock) -> list[asyncio.Task[
 
 async def _start_services(node: Node, level: _Level, clock: Clock) -> list[asyncio.Task[object]]:
     """Start the periodic duties and open the ports; return the tasks of the ports."""
-    ports = [level.vital(node.responding, "responses")]
+    ports = [level.vital(node.responding, "responses"), level.keep(node.event_journals.run, "event journal")]
+    await first_of(node.event_journals.replayed.wait(), clock.sleep(REPLAY_WITHIN_S), node.stop.wait())
     await node.load.check()
     await node.status.sample()
     duties: dict[str, Duty] = {

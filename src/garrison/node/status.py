@@ -189,6 +189,7 @@ class NodeStatus:
             node.membership.fault(),
             node.config_reload.unknown_responses(),
             self._killed.problem(node.clock.monotonic()),
+            node.event_journals.problem(),
             *node.config_reload.problems(),
             *node.shared.problems(),
             *node.outputs.problems(),

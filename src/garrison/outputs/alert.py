@@ -89,6 +89,8 @@ def decode_alert(line: bytes, identity: str, offset: int) -> OutgoingAlert | Non
             fields = alert_of(line.decode("utf-8", "replace").encode())
             fields = orjson.loads(encode_json(fields).decode("utf-8", "replace"))
             text = orjson.dumps(fields)
+        if "event_id" in fields:  # the same on each node that got the event
+            identity = f"{fields['event_id']}-{fields['rule']['id']}"
         return OutgoingAlert(identity, offset, datetime.fromisoformat(fields["timestamp"]), text, fields)
     except (ValueError, TypeError, KeyError):
         return None

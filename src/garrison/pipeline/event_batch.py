@@ -11,12 +11,14 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
+from garrison.channel.ports import AgentEvent
 from garrison.ground.errors import PeerError
+from garrison.wire.event_line import internal_location
 
 _encode = msgspec.msgpack.Encoder().encode
 
-Event = tuple[Annotated[str, Meta(min_length=1, max_length=1)], bytes, bytes, float]
-"""(queue, location, message, received at) as in `analysis.event.Arrival`."""
+Event = tuple[Annotated[str, Meta(min_length=1, max_length=1)], bytes, bytes, float, bytes]
+"""(queue, location, message, received at, id) as in `analysis.event.Arrival`."""
 
 _FIX_ARRAY, _ARRAY_16 = 0x90, 0xDC
 """The first byte of an array in msgpack: with up to 15 members, and with more."""
@@ -29,6 +31,12 @@ the analyzer longer."""
 _decode_events = msgspec.msgpack.Decoder(
     Annotated[list[Event], Meta(min_length=1, max_length=MAX_EVENTS)]
 ).decode
+
+
+def event_of(event: AgentEvent) -> Event:
+    """An agent's event, with the agent in its location."""
+    agent, queue, location, text, at, identity = event
+    return queue, internal_location(agent.id, agent.name, agent.ip, location), text, at, identity
 
 
 def encode_events(events: Sequence[Event]) -> bytes:

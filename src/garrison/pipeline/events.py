@@ -15,7 +15,8 @@ from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.modules.assessment_results import DumpRequest
 from garrison.analysis.run import Analyzer, decoding_order
 from garrison.channel.ports import AgentEvent
-from garrison.pipeline.event_batch import decode_events
+from garrison.pipeline.event_batch import Event, decode_events
+from garrison.pipeline.progress import RecentEventIds, WrittenEvents
 from garrison.pipeline.response_orders import RuleOrders
 from garrison.registry.model import Agent
 from garrison.wire.event_line import internal_location
@@ -66,6 +67,11 @@ class EventPipeline:
         self.heard_by: Callable[[int, bytes], None] | None = None
         """Gets the level and the line of each alert while a client watches alerts live."""
         self._own = 0
+        self.recent = RecentEventIds()
+        self._written = WrittenEvents()
+        outputs.written = self._note_written
+        self.count_written: Callable[[int], None] = lambda events: None
+        """Gets the number of events whose records are all in files."""
         self.count_own: Callable[[int], None] = lambda events: None
         """Gets the number of events from syslog senders and from this node itself."""
         self._slow, self._refused = _Growth(), _Growth()
@@ -80,8 +86,10 @@ class EventPipeline:
         """Analyzes the batch. False when the channel should stop reading until `room` returns."""
         self._analyze(
             [
-                Arrival(queue, internal_location(agent.id, agent.name, agent.ip, location), text, at)
-                for agent, queue, location, text, at in batch
+                Arrival(
+                    queue, internal_location(agent.id, agent.name, agent.ip, location), text, at, identity
+                )
+                for agent, queue, location, text, at, identity in batch
             ]
         )
         return self._after_batch()
@@ -104,6 +112,20 @@ class EventPipeline:
         self._count_own(len(lines))
         self._analyze([Arrival(queue, location, line, at) for line in lines])
         return self._after_batch()
+
+    def offer_own(self, events: Sequence[Event]) -> bool:
+        """As `offer`, for events of the API or of a journal."""
+        self._count_own(len(events))
+        self._analyze([Arrival(*event) for event in events])
+        return self._after_batch()
+
+    def after_written(self, callback: Callable[[], None]) -> None:
+        """Calls back when all events so far are analyzed, and their records are in files."""
+        self._written.after(self.received, callback)
+
+    def _note_written(self, events: int) -> None:
+        self.count_written(events)
+        self._written.advance(events)
 
     @property
     def unjudged(self) -> int:
@@ -150,14 +172,15 @@ class EventPipeline:
         Each step then finds its data in the processor's caches, which saves a third of the time.
         """
         self.received += len(arrivals)
+        arrivals = [each for each in arrivals if not each.id or self.recent.is_new(each.id)]
         analyzer = self._analyzer
         decoded = self._each(analyzer.decode, arrivals, decoding_order(arrivals))
         verdicts = self._each(analyzer.apply_rules, decoded, range(len(decoded)))
         events = [(arrival, verdict) for arrival, verdict in zip(arrivals, verdicts, strict=True) if verdict]
-        for _, verdict in events:
-            self._write(verdict)
+        for arrival, verdict in events:
+            self._write(verdict, arrival.id)
             if verdict.sigma is not None:
-                self._write(verdict.sigma, verdict)
+                self._write(verdict.sigma, arrival.id, verdict)
         self._outputs.spool(events)
         self._outputs.note_analyzed(self.received)
 
@@ -182,8 +205,8 @@ class EventPipeline:
                 log.exception("An event could not be analyzed.")
         return done
 
-    def _write(self, verdict: Verdict, earlier: Verdict | None = None) -> None:
-        line = self._outputs.write(verdict)
+    def _write(self, verdict: Verdict, event_id: bytes, earlier: Verdict | None = None) -> None:
+        line = self._outputs.write(verdict, event_id)
         if line is not None:
             self.alerts += 1
             if self.heard_by is not None:

@@ -15,8 +15,6 @@ MAX_ENVELOPE_BYTES = 65536
 """Limit of the protocol. Half of it refuses valid messages; peers refuse longer ones."""
 
 HEADER_BYTES = 4
-MAX_COUNTED_FRAMES = 1024
-"""Half as many may count too few events of a busy agent; twice as many double the work for a read of empty frames."""
 
 
 class FrameTooBig(PeerError):
@@ -65,15 +63,6 @@ class FrameReader:
             start += length
         del rest[:start]
         return frames
-
-
-def count_frames(data: bytes) -> int:
-    """The number of frames that begin in `data`, at least 1. It is an estimate when `data` begins inside of a frame."""
-    count, start = 0, 0
-    while start + HEADER_BYTES <= len(data) and count < MAX_COUNTED_FRAMES:
-        start += HEADER_BYTES + int.from_bytes(data[start : start + HEADER_BYTES], "little")
-        count += 1
-    return max(1, count)
 
 
 def encode_frame(envelope: bytes) -> bytes:

@@ -23,6 +23,7 @@ from cryptography.hazmat.primitives.ciphers.algorithms import AES
 from cryptography.hazmat.primitives.ciphers.modes import CBC
 
 from garrison.ground.errors import PeerError
+from garrison.wire import receipts
 from garrison.wire.client_keys import KeyEntry
 from garrison.wire.counters import Counters
 
@@ -258,7 +259,8 @@ def seal(
     level: int = 9,
 ) -> bytes:
     """The envelope of `message` (1 to MAX_MESSAGE_BYTES bytes). `prefix` is the id that an agent adds at the start."""
-    if not 1 <= len(message) <= MAX_MESSAGE_BYTES:
+    number_bytes = receipts.HEADER_BYTES if message.startswith(receipts.NUMBERED) else 0
+    if not 1 <= len(message) <= MAX_MESSAGE_BYTES + number_bytes:
         raise PeerError("message is empty or too long")
     block = encode_block(message, counters, random)
     compressed = _stored(block) if len(block) <= SHORT_BLOCK_BYTES else zlib.compress(block, level)

@@ -37,6 +37,7 @@ class Startup:
 
     version: str | None = None
     problem: Literal["unparsable", "no version"] | None = None
+    wants_receipts: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,7 +177,9 @@ def _startup(text: bytes) -> Startup:
     except (ValueError, RecursionError):
         return Startup(problem="unparsable")
     version = fields.get("version") if isinstance(fields, dict) else None
-    return Startup(version=version) if isinstance(version, str) else Startup(problem="no version")
+    if not isinstance(version, str):
+        return Startup(problem="no version")
+    return Startup(version=version, wants_receipts=fields.get("receipts") == 1)
 
 
 def decode_from_manager(message: bytes) -> FromManager:
@@ -221,9 +224,10 @@ def _err_text(body: bytes) -> str:
     return text if isinstance(text, str) else ""
 
 
-def encode_startup(version: str) -> bytes:
-    """The first message of an agent; `version` is such as `v4.14.7`."""
-    return PREFIX + _STARTUP + json.dumps({"version": version}, separators=(",", ":")).encode()
+def encode_startup(version: str, *, wants_receipts: bool = False) -> bytes:
+    """The first message of an agent; `version` is such as `v4.14.7`. See `receipts` for the extension."""
+    fields = {"version": version, "receipts": 1} if wants_receipts else {"version": version}
+    return PREFIX + _STARTUP + json.dumps(fields, separators=(",", ":")).encode()
 
 
 def encode_err(message: str) -> bytes:

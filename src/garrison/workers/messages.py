@@ -372,6 +372,12 @@ class TakeAllEvents(Message, frozen=True):
     """The node ends: accept all events in progress, also when the outputs are full."""
 
 
+class EventsWritten(Message, frozen=True):
+    """The first `count` events of the process's stream are analyzed, and their records are in files."""
+
+    count: Count
+
+
 # -- the streams
 
 Question = (
@@ -416,6 +422,7 @@ Report = AgentStarted | HelloRefused | AgentKeepalive | AgentStopped | AgentLost
 ToAcceptor = (
     Exchange
     | BeginAcceptor
+    | EventsWritten
     | HandOver
     | RefuseNewAgents
     | TakeAgents
@@ -431,7 +438,14 @@ ToAnalyzer = (
     Exchange | BeginAnalyzer | AgentDescription | AgentRemoved | WatchAlerts | TakeAllEvents | EndChild
 )
 FromAnalyzer = (
-    Exchange | ChildReady | ChildFailed | AnalyzerFigures | Alerts | ResponseOrdered | RequestResults
+    Exchange
+    | ChildReady
+    | ChildFailed
+    | AnalyzerFigures
+    | Alerts
+    | ResponseOrdered
+    | RequestResults
+    | EventsWritten
 )
 
 _encode = msgspec.msgpack.Encoder().encode

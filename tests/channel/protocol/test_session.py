@@ -185,7 +185,7 @@ def test_a_peer_on_the_wrong_port_is_named_with_the_right_one(data: bytes, told:
     (text,) = texts(ChannelSession(RULES, "10.0.0.9").receive(data, 0, 0))
     assert text.startswith("Too big message size from socket [0]. It came from 10.0.0.9. ") and told in text
     by_udp = ChannelSession(Rules(our_version="v4.14.7", is_udp=True), "10.0.0.9")
-    by_udp.receive_datagram(data, 0, 0)
+    by_udp.take([data], 0, 0)
     assert told in texts(by_udp.known(None, 0, 0))[0]
 
 
@@ -346,33 +346,31 @@ def test_what_came_before_a_lying_header_still_counts() -> None:
 
 def test_a_keepalive_in_place_of_a_hello_is_asked_about_first() -> None:
     session, wire = ChannelSession(Rules(our_version="v4.14.7", is_udp=True), "10.0.0.9"), Wire()
-    session.receive_datagram(wire(KEEPALIVE)[4:], 0, 0)
+    session.take([wire(KEEPALIVE)[4:]], 0, 0)
     session.known(WEB, 0, 0)
     assert session.bound(True, 0, 0) == [AdmitAgent(WEB, None, is_hello=False)]
     (alive,) = session.greeted(True, 0, 0)
     assert isinstance(alive, KeepaliveReceived) and session.is_greeted
-    assert [type(effect) for effect in session.receive_datagram(wire(KEEPALIVE)[4:], 0, 0)] == [
-        KeepaliveReceived
-    ]
+    assert [type(effect) for effect in session.take([wire(KEEPALIVE)[4:]], 0, 0)] == [KeepaliveReceived]
 
 
 def test_over_udp_a_refusal_lets_go_and_the_next_message_asks_again() -> None:
     session, wire = ChannelSession(Rules(our_version="v4.14.7", is_udp=True), "10.0.0.9"), Wire()
-    session.receive_datagram(wire(STARTUP)[4:], 0, 0)
+    session.take([wire(STARTUP)[4:]], 0, 0)
     session.known(WEB, 0, 0)
     session.bound(True, 0, 0)
     effects = session.greeted(False, 0, 0)
     assert texts(effects)[0].startswith("Agent key already in use") and effects[-1] == ReleasedElsewhere(WEB)
-    assert not session.closed and session.receive_datagram(wire(STARTUP)[4:], 0, 0) == [Bind(WEB)]
+    assert not session.closed and session.take([wire(STARTUP)[4:]], 0, 0) == [Bind(WEB)]
 
 
 def test_over_udp_an_agent_that_ended_holds_nothing() -> None:
     session, wire = ChannelSession(Rules(our_version="v4.14.7", is_udp=True), "10.0.0.9"), Wire()
-    session.receive_datagram(wire(STARTUP)[4:], 0, 0)
+    session.take([wire(STARTUP)[4:]], 0, 0)
     session.known(WEB, 0, 0)
     session.bound(True, 0, 0)
     session.greeted(True, 0, 0)
-    assert session.receive_datagram(wire(control.SHUTDOWN)[4:], 0, 0) == [AgentEnded(WEB)]
+    assert session.take([wire(control.SHUTDOWN)[4:]], 0, 0) == [AgentEnded(WEB)]
     assert not session.is_bound
 
 

@@ -1,9 +1,8 @@
-"""Node, agent and OpenSearch are killed in turn, at 500 lines a second. Run with `-s` to see the counts."""
+"""Two nodes, agents and OpenSearch are killed in turn, at 500 lines a second. Run with `-s` to see the counts."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -27,35 +26,41 @@ def indexed(peer: httpx.Client) -> Counter[Line]:
     return found
 
 
-def test_the_index_has_exactly_the_alerts_of_the_files(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_the_index_has_each_line_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     java("opensearch")
     monkeypatch.setattr("tests.losses.site.LoopDisk", lambda *paths: None)
-    site, port = Site(tmp_path, {}), free_port()
+    site, port = Site(tmp_path, {}, has_worker=True), free_port()
     site.build()
-    with (site.node.home / "etc/ossec.conf").open("a") as conf:
-        conf.write(f"<ossec_config>{indexer_section(f'http://127.0.0.1:{port}')}</ossec_config>")
+    master, worker = site.nodes
+    with (worker.home / "etc/local_internal_options.conf").open("a") as options:
+        options.write("garrison.acceptors=2\ngarrison.analyzers=1\n")
+    for node in site.nodes:
+        with (node.home / "etc/ossec.conf").open("a") as conf:
+            conf.write(f"<ossec_config>{indexer_section(f'http://127.0.0.1:{port}')}</ossec_config>")
 
-    def until_output(condition: Callable[[dict[str, Any]], bool]) -> None:
-        site.until_well()
-        site.until_caught_up()
-        site.until(lambda: condition(site.status()["outputs"][0]), 600, "the state of the output")
+    def outputs() -> list[dict[str, Any]]:
+        return [site.status(node)["outputs"][0] for node in site.nodes]
 
     with closing(site):
         with opensearch(tmp_path, port):
             site.start()
-            until_output(lambda output: output["delivered"])
-            for machine in (site.node, site.agents["a1"], site.node):
-                machine.kill()
-                machine.start()
-                until_output(lambda output: output["delivered"])
-        until_output(lambda output: output["state"] == "failing")
+            for killed, other in [(worker, master), (master, worker)] * 2:
+                site.until_caught_up()
+                killed.kill()
+                site.until(
+                    lambda other=other: site.status(other)["agents"] == len(site.agents), 180, "failover"
+                )
+                site.start_ready(killed)
+                site.agents["a1"].kill()
+                site.agents["a1"].start()
+                site.until_well()
+        site.until(lambda: any(each["state"] == "failing" for each in outputs()), 600, "an output fails")
         site.stop_lines()
         sent = {(agent, number) for agent, count in site.written.items() for number in range(count)}
         with opensearch(tmp_path, port) as peer:
-            until_output(lambda output: output["lag_s"] == 0)
+            site.until_caught_up()
+            site.until(lambda: all(each["lag_s"] == 0 for each in outputs()), 600, "the outputs catch up")
             in_index, in_files = indexed(peer), site.readers["alerts"].seen
-    counts = Counter(in_files[line] for line in sent)
-    print(f"\n{len(sent)} lines; before the alert files, {counts[0]} were lost and {counts[2]} doubled")
-    assert counts[1] > len(sent) / 2 and [line for line in sent if in_index[line] != in_files[line]] == []
+    repeats = sum(in_files[line] > 1 for line in sent)
+    print(f"\n{len(sent)} lines; {repeats} of them are in the alert files more than once")
+    assert Counter(in_index[line] for line in sent) == {1: len(sent)}

@@ -53,7 +53,9 @@ class Hub(Node):
             keys=self, bundles=self, statuses=self, cluster=self, events=self,
             clock=SystemClock(), entropy=SystemEntropy(), counter_file=Home(tmp_path).sender_counter,
         )  # fmt: skip
-        usual = InternalOptions(garrison_admit_per_s=0, remoted_response_timeout_s=60)
+        usual = InternalOptions(
+            garrison_admit_per_s=0, garrison_event_journal=2, remoted_response_timeout_s=60
+        )
         self.acceptor_pool = AcceptorPool(
             self.config, replace(usual, **options), deps, Home(tmp_path), count, self.take, self.free.is_set
         )
@@ -63,9 +65,7 @@ class Hub(Node):
 
     def take(self, batch: bytes) -> int:
         events = decode_events(batch)
-        self.arrivals += [
-            Arrival(queue=q, location=where, message=text, at=at) for q, where, text, at in events
-        ]
+        self.arrivals += [Arrival(*event) for event in events]
         return len(events)
 
     def texts(self) -> list[bytes]:
@@ -387,7 +387,7 @@ def test_an_agent_that_went_before_its_acceptor_was_gone_is_named_too(
         held = await let_in_elsewhere(hub)
         os.kill(hub.pid(0), signal.SIGKILL)
         await until(lambda: "Acceptor 1 was killed by signal 9" in caplog.text)
-        assert "1 agents connect anew" in caplog.text and "are lost: 001" in caplog.text
+        assert "1 agents connect anew: 001" in caplog.text
         assert hub.at("001") == 1 and held and first
 
     scene(play, tmp_path)

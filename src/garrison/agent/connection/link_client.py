@@ -6,6 +6,7 @@ Source: spec/agent-channel.md 3, 9.2.
 from __future__ import annotations
 
 import socket
+from collections import OrderedDict
 from collections.abc import Callable
 from pathlib import Path
 
@@ -18,6 +19,11 @@ from garrison.ground.errors import PeerError
 from garrison.wire.address import is_single_ipv4
 from garrison.wire.agent_message import CipherMethod, OpenFailure, derive, open_envelope, seal
 from garrison.wire.client_keys import KeyEntry
+from garrison.wire.receipts import NUMBERED
+
+MAX_UNCONFIRMED = 2000
+"""Events that are sent and have no receipt. Half slows an agent on a distant link; twice repeats more events when a
+node fails."""
 
 
 class AgentLink:
@@ -31,6 +37,10 @@ class AgentLink:
         self._entry: KeyEntry | None = None
         self._method = CipherMethod.AES
         self._connection: Connection | None = None
+        self.unconfirmed: OrderedDict[bytes, QueuedEvent] = OrderedDict()
+        """The events that wait for a receipt, by number."""
+        self.has_receipts = False
+        """True when the manager of this connection sends receipts. Else the acknowledgement of its TCP counts."""
         self.sent = 0
         """Number of messages since the start."""
 
@@ -55,7 +65,16 @@ class AgentLink:
             return []
         unacknowledged = self._connection.close()
         self._connection = None
+        if self.has_receipts:
+            unacknowledged = list(self.unconfirmed.values())
+        self.unconfirmed.clear()
+        self.has_receipts = False
         return unacknowledged
+
+    def confirm(self, number: bytes) -> None:
+        """Mark the events up to this one as sent. An unknown number confirms nothing."""
+        while number in self.unconfirmed:
+            self.unconfirmed.popitem(last=False)[1].mark_sent()
 
     def close(self) -> None:
         """Close the file of the counters."""
@@ -68,7 +87,11 @@ class AgentLink:
     @property
     def is_idle(self) -> bool:
         """True when the next event may be sent."""
-        return self._connection is not None and self._connection.is_idle
+        return (
+            self._connection is not None
+            and self._connection.is_idle
+            and len(self.unconfirmed) < MAX_UNCONFIRMED
+        )
 
     @property
     def is_settled(self) -> bool:
@@ -84,6 +107,8 @@ class AgentLink:
         """Encrypt and send `message`, which holds the event `item`. Without a connection nothing is sent."""
         if self._connection is None or self._entry is None:
             return
+        if item is not None and self.has_receipts:
+            message = NUMBERED + item.number + message
         counters = self._counters.next()
         if self._counters.failure and not self._reported_counters:
             self._reported_counters = True
@@ -99,6 +124,9 @@ class AgentLink:
                 item.mark_sent()
             return
         self.sent += 1
+        if item is not None and self.has_receipts:
+            self.unconfirmed[item.number] = item
+            item = QueuedEvent(item.message)  # without its source, so that TCP confirms nothing
         self._connection.send(envelope, item)
 
     def open(self, envelope: bytes) -> bytes | None:

@@ -28,6 +28,10 @@ class QueuedEvent:
     message: bytes
     source: EventSource | None = None
     end: int = 0
+    number: bytes = b""
+    """Given by the spool; see `wire.receipts`."""
+    is_urgent: bool = False
+    """No log holds the event, so an ending agent still sends it."""
 
     def mark_sent(self) -> None:
         """Report to the source that the event was sent."""

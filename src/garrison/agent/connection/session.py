@@ -130,7 +130,8 @@ class AgentSession:
         self.phase = SessionPhase.HANDSHAKE
         self._local_ip = local_ip
         self._wake_at = now + self._settings.recv_timeout_s
-        return [SendNow(control.encode_startup(self._settings.version))]
+        asks = self._settings.wants_receipts and self.servers.current.protocol != "udp"
+        return [SendNow(control.encode_startup(self._settings.version, wants_receipts=asks))]
 
     def connect_failed(self, reason: str, now: float) -> list[Command]:
         """The connection could not be opened."""

@@ -1,7 +1,7 @@
 """The driver of the session: it connects, receives, and sends buffered events. It decides nothing about the protocol.
 
-    collectors ──offer──▶ buffer ──at their turn──▶ link ──▶ manager
-                                       session ◀── messages ──┘
+    collectors ──offer──▶ spool, buffer ──at their turn──▶ link ──▶ manager
+                                              session ◀── messages ──┘
 Source: spec/agent-channel.md 4, 5.
 """
 
@@ -16,11 +16,13 @@ from garrison.agent.connection.buffer import EventBuffer
 from garrison.agent.connection.client import ConnectionListener, connect
 from garrison.agent.connection.link_client import AgentLink
 from garrison.agent.connection.outgoing import QueuedEvent
-from garrison.agent.connection.session import AgentSession
+from garrison.agent.connection.session import AgentSession, SessionPhase
+from garrison.agent.connection.spool_store import AgentSpool
 from garrison.agent.log import AgentLog
 from garrison.config.model import ServerConfig
 from garrison.ground.clock import Clock
 from garrison.ground.tasks import first_of
+from garrison.wire import control, receipts
 
 SETTLE_S = 0.2
 """Interval at which the agent asks the kernel what the peer acknowledged. Halving it wakes a busy agent twice as often;
@@ -29,6 +31,10 @@ doubling it sends more events again after a kill."""
 GOODBYE_S = 1.5
 """Time for the last messages of an ending agent. Halving it may lose the output of commands on a slow link; doubling it
 delays a restart when the manager hangs."""
+
+LAST_RECEIPT_S = 3.0
+"""An agent waits this long for its receipts before a planned reconnection. Halving it repeats events of a busy node;
+doubling it keeps the agent longer on a node whose disk fails."""
 
 
 class AgentSessionDriver:
@@ -39,6 +45,7 @@ class AgentSessionDriver:
         session: AgentSession,
         link: AgentLink,
         buffer: EventBuffer[QueuedEvent],
+        spool: AgentSpool,
         clock: Clock,
         log: AgentLog,
         perform: Callable[[Command], None],
@@ -46,6 +53,10 @@ class AgentSessionDriver:
         self.session = session
         self.link = link
         self.buffer = buffer
+        self._spool = spool
+        self._leave_at: float | None = None
+        """Set while a planned reconnection waits for receipts."""
+        self._is_told_to_leave = False
         self._clock = clock
         self._log = log
         self._perform = perform
@@ -81,12 +92,22 @@ class AgentSessionDriver:
     def close_connection(self) -> None:
         """Close the connection; events that the manager did not take go back into the buffer."""
         self.buffer.put_back(self.link.detach())
+        self._leave_at, self._is_told_to_leave = None, False
 
     def _receive(self, envelope: bytes) -> None:
         message = self.link.open(envelope)
         now = self._clock.monotonic()
         if message is None:
             self.do(self.session.undecryptable(now))
+        elif message == receipts.AGREED and self.session.phase is SessionPhase.HANDSHAKE:
+            self.link.has_receipts = True
+            self.do(self.session.received(control.ACK, now))
+        elif self.link.has_receipts and message.startswith(receipts.RECEIPT):
+            self.link.confirm(message.removeprefix(receipts.RECEIPT))
+            self._resume()
+        elif message == control.FORCE_RECONNECT and self.link.unconfirmed:
+            self._is_told_to_leave = True
+            self._wake.set()
         else:
             self.do(self.session.received(message, now))
 
@@ -104,15 +125,19 @@ class AgentSessionDriver:
 
     def offer(self, item: QueuedEvent) -> bool:
         """Put an event into the buffer; False when it was full and the event is lost."""
-        fits = self.buffer.offer(item, self._clock.monotonic())
+        fits = self.buffer.offer(
+            self._spool.add(item) if self.buffer.room() else item, self._clock.monotonic()
+        )
         self._wake.set()
         return fits
 
     def room(self) -> int:
         """Number of events that sources may offer now; 0 while no manager takes them."""
-        return self.buffer.room() if self.session.may_send_events(self._clock.monotonic()) else 0
+        is_open = self._spool.has_room and self.session.may_send_events(self._clock.monotonic())
+        return self.buffer.room() if is_open else 0
 
     def _send_events(self, now: float) -> None:
+        self._spool.commit(now)
         while self.link.is_idle and self.session.may_send_events(now):
             if (change := self.buffer.next_change(now)) is not None:
                 self._log.write(AgentLogLine(change.log_level, change.line))
@@ -127,6 +152,9 @@ class AgentSessionDriver:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(GOODBYE_S):
                 await self._send_unrepeatable()
+                while self.link.unconfirmed:
+                    self._writable.clear()
+                    await self._writable.wait()
         self.do([command for command in self.session.stop() if not isinstance(command, CloseConnection)])
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(GOODBYE_S):
@@ -136,10 +164,10 @@ class AgentSessionDriver:
         self.close_connection()
 
     async def _send_unrepeatable(self) -> None:
-        """Send the events that no file holds. Lines of files are read again after a restart; output of commands is
-        not."""
+        """Send the events that no log holds, because the agent may never start again. The spool keeps the others."""
+        self._spool.commit(self._clock.monotonic())
         for item in self.buffer.empty():
-            if item.source is not None:
+            if not item.is_urgent:
                 continue
             if self.link.is_open and not self.link.is_idle:
                 self._writable.clear()
@@ -155,12 +183,26 @@ class AgentSessionDriver:
         while True:
             self._wake.clear()
             now = self._clock.monotonic()
+            if self._awaits_last_receipt(now):
+                await self._sleep_until(self._leave_at)
+                continue
+            if self._is_told_to_leave:
+                self.do(self.session.received(control.FORCE_RECONNECT, now))
             for command in self.session.expire(now):
                 self._perform(command)
             self.link.settle()
             self._send_events(now)
             await after_round()
             await self._sleep_until(min(self._deadlines(now), default=None))
+
+    def _awaits_last_receipt(self, now: float) -> bool:
+        """True while a planned reconnection waits, so that the next node gets no event that this one writes."""
+        if not self.link.unconfirmed or not (
+            self._is_told_to_leave or self.session.liveness.is_reconnection_due(now)
+        ):
+            return False
+        self._leave_at = self._leave_at or now + LAST_RECEIPT_S
+        return now < self._leave_at
 
     def _deadlines(self, now: float) -> Iterator[float]:
         if (at := self.session.next_deadline()) is not None:

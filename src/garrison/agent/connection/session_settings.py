@@ -19,6 +19,7 @@ class SessionSettings:
     force_reconnect_interval_s: float = 0
     """0: never."""
     recv_timeout_s: float = 60
+    wants_receipts: bool = False
     keepalive_on_connect: bool = True
     """False works as 4.14.7 does: the timer starts with the process, and a reconnection does not reset it."""
     enrollment_enabled: bool = True

@@ -50,8 +50,8 @@ RESCAN_S = 2.0
 """Halving it doubles the cost of searching patterns; doubling it delays the first lines of a new file."""
 
 SAVE_S = 5.0
-"""Interval of saving positions. Halving it writes to the disk twice as often; doubling it repeats more events after a
-kill."""
+"""Interval of saving positions. Halving it writes to the disk twice as often; doubling it repeats more events after the
+loss of the spool."""
 
 NO_SOURCE_AFTER_S = 60.0
 """An agent without any log source warns after this time. Halving it warns at the first start of an agent whose groups

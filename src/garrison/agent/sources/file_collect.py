@@ -61,6 +61,7 @@ class Generation:
         self.superseded_at: float | None = None
         self.read_at = 0.0
         self._mtime_ns = status.st_mtime_ns
+        self._position: Position | None = None
 
     def sent(self, end: int) -> None:
         """Everything before `end` was sent (see `outgoing.EventSource`)."""
@@ -105,9 +106,15 @@ class Generation:
 
     def position(self, path: str) -> Position:
         """The position to continue from after a restart."""
+        if self._position is not None and (self._position.path, self._position.offset) == (
+            path,
+            self.sent_to,
+        ):
+            return self._position  # the spool asks for all files at each commit
         if len(self.head) < HEAD_BYTES:
             self.head = os.pread(self.descriptor, HEAD_BYTES, 0)
-        return position(path, self.device, self.inode, self.sent_to, self.head)
+        self._position = position(path, self.device, self.inode, self.sent_to, self.head)
+        return self._position
 
     def close(self) -> None:
         os.close(self.descriptor)

@@ -24,7 +24,7 @@ from garrison.channel.protocol.effects import (
 from garrison.ground.errors import PeerError
 from garrison.ground.log import printable
 from garrison.registry.model import Agent
-from garrison.wire import control
+from garrison.wire import control, receipts
 from garrison.wire.enroll_line import HIGHER_VERSION
 from garrison.wire.event_line import decode_event
 from garrison.wire.keepalive import Keepalive
@@ -44,6 +44,20 @@ class Rules:
     asks_on_old_counters: bool = False
     """An agent that connects with counters that were used before must answer a question first."""
     is_udp: bool = False
+    offers_receipts: bool = False
+
+
+def read_event(agent: Agent, number: bytes, message: bytes, at: float) -> AgentEvent | None:
+    """The event of a message whose `number`, if any, is removed; None for other messages."""
+    try:
+        queue, location, text = decode_event(message)
+    except PeerError:
+        return None
+    if message.startswith(b"keepalive", 2):
+        return None
+    return AgentEvent(
+        agent, queue, location, text, at, number and receipts.event_id(agent.id, number, message)
+    )
 
 
 class MessageReader:
@@ -61,6 +75,8 @@ class MessageReader:
         "_shutdown_count",
         "_since",
         "_startup_count",
+        "has_receipts",
+        "last_number",
     )
 
     def __init__(self, rules: Rules) -> None:
@@ -72,18 +88,21 @@ class MessageReader:
         self._keepalive_hash = 0
         self._early_keepalive: Keepalive | None = None
         """A keepalive that came without a hello. It is reported once the agent is admitted."""
+        self.has_receipts = False
+        self.last_number = b""
+        """The number for the next receipt. `EventReceipts` clears it."""
 
     def read(self, agent: Agent, message: bytes, at: float, *, is_greeted: bool) -> list[Effect]:
         """The effects of a message; empty for an event, which `take_events` returns."""
         if control.is_control(message):
             self._since = self._since or int(at)
             return self.take_events() + self._read_control(agent, message, is_greeted=is_greeted)
-        try:
-            event = decode_event(message)
-        except PeerError:
-            return []
-        if not message.startswith(b"keepalive", 2):
-            self._events.append(AgentEvent(agent, event.queue, event.location, event.text, at))
+        number = b""
+        if self.has_receipts:
+            number, message = receipts.split_number(message)
+            self.last_number = number or self.last_number
+        if event := read_event(agent, number, message, at):
+            self._events.append(event)
         return []
 
     def take_events(self) -> list[Effect]:
@@ -102,7 +121,9 @@ class MessageReader:
     def greeting(self, agent: Agent) -> Effect:
         """The answer to an admitted agent, or its early keepalive, which is answered too."""
         keepalive, self._early_keepalive = self._early_keepalive, None
-        return SendMessage(control.ACK) if keepalive is None else KeepaliveReceived(agent, keepalive)
+        if keepalive is not None:
+            return KeepaliveReceived(agent, keepalive)
+        return SendMessage(receipts.AGREED if self.has_receipts else control.ACK)
 
     def _read_control(self, agent: Agent, message: bytes, *, is_greeted: bool) -> list[Effect]:
         if is_greeted and self._keepalive is not None and hash(message) == self._keepalive_hash:
@@ -137,4 +158,5 @@ class MessageReader:
         is_higher = startup.version and compare_versions(startup.version, self._rules.our_version) > 0
         if is_higher and not self._rules.allow_higher_versions:
             return [RefusedVersion(agent, 1), SendMessage(control.encode_err(HIGHER_VERSION))]
+        self.has_receipts = startup.wants_receipts and self._rules.offers_receipts
         return [AdmitAgent(agent, startup.version[:32] if startup.version else None)]

@@ -133,29 +133,26 @@ class ChannelSession:
     # -- data ---------------------------------------------------------------------------------------------------
 
     def receive(self, data: bytes, now: float, at: float, *, later: bool = False) -> list[Effect]:
-        """Takes data of the stream. `now` is monotonic, `at` is seconds since 1970.
+        """Takes data of the stream. `now` is monotonic, `at` is seconds since 1970."""
+        return self.take(self.split(data), now, at, later=later)
 
-        With `later` nothing is processed now, and the only effect is `MoreWaiting`.
-        """
-        if self.closed or self._is_doomed:
-            return []
+    def split(self, data: bytes) -> list[bytes]:
+        """The envelopes that are complete with this data of the stream; pass them to `take`."""
         try:
-            frames = self._reader.feed(data)
+            return [] if self.closed or self._is_doomed else self._reader.feed(data)
         except FrameTooBig as error:
             self._is_doomed = True
             self._foreign = hint(data) if self._key is None else ""
-            return self._take(error.frames, now, at, later=later)
-        return self._take(frames, now, at, later=later) if frames else []
-
-    def receive_datagram(self, envelope: bytes, now: float, at: float) -> list[Effect]:
-        """Takes one datagram."""
-        return [] if self.closed else self._take([envelope], now, at)
+            return error.frames
 
     def go_on(self, now: float, at: float) -> list[Effect]:
         """Processes the next step of the backlog."""
         return [] if self.closed or self.is_waiting else self._process(now, at)
 
-    def _take(self, envelopes: list[bytes], now: float, at: float, *, later: bool = False) -> list[Effect]:
+    def take(self, envelopes: list[bytes], now: float, at: float, *, later: bool = False) -> list[Effect]:
+        """Takes frames or datagrams. With `later` nothing is processed now, and the only effect is `MoreWaiting`."""
+        if self.closed or not (envelopes or (self._is_doomed and not self.has_backlog)):
+            return []
         if self.is_questioned:
             return self._find_answer(envelopes)
         if self.is_waiting:

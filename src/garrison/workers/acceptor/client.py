@@ -41,7 +41,7 @@ log = ProgramAdapter(__name__, "wazuh-remoted")
 
 
 class AcceptorPool:
-    """All acceptors of one node. For `take`, `has_room` and `taken` see `AcceptorEvents`."""
+    """All acceptors of one node. For `take`, `has_room`, `taken` and `recover` see `AcceptorEvents`."""
 
     def __init__(
         self,
@@ -53,6 +53,7 @@ class AcceptorPool:
         take: Callable[[bytes], int],
         has_room: Callable[[], bool],
         taken: Callable[[int], int] = lambda number: 0,
+        recover: Callable[[str], int] = lambda writer: 0,
     ) -> None:
         self._remote = remote
         share = -(-options.garrison_admit_per_s // count)
@@ -64,7 +65,7 @@ class AcceptorPool:
         """Reasons why no agents are taken, in order. True for those that hand over the connected agents too."""
         self._task_set = TaskSet("acceptors")
         self.listening = asyncio.Event()
-        self._events = AcceptorEvents(deps.events, take, has_room, taken)
+        self._events = AcceptorEvents(deps, take, has_room, taken, recover)
         self._claims = AcceptorClaims()
         self._acceptors = [AcceptorHandle(number) for number in range(count)]
         self._answers = AcceptorAnswers(
@@ -141,8 +142,7 @@ class AcceptorPool:
         named = ", ".join(agents[:MAX_NAMED])
         more = f" and {len(agents) - MAX_NAMED} more" if len(agents) > MAX_NAMED else ""
         log.error(
-            "%s was %s and is started anew. %d agents connect anew; lines of theirs that it had read and not handed "
-            "on are lost: %s%s",
+            "%s was %s and is started anew. %d agents connect anew: %s%s",
             acceptor.name.capitalize(),
             how,
             len(agents),

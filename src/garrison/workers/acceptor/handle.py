@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from functools import partial
 
-from garrison.channel.ports import EventSink
+from garrison.channel.ports import AgentServerDependencies
 from garrison.ground.log import ProgramAdapter
 from garrison.ground.tasks import TaskSet
 from garrison.workers.control_link import ProcessAway
 from garrison.workers.event_link import EventReceiver
-from garrison.workers.messages import AcceptorFigures, Question, Value
+from garrison.workers.messages import AcceptorFigures, EventsWritten, Question, Value
 from garrison.workers.supervisor import Child
 
 ANSWER_WITHIN_S = 1.5
@@ -29,14 +30,25 @@ log = ProgramAdapter(__name__, "wazuh-remoted")
 class AcceptorStream:
     """The events of one process. `received` counts those that were passed on."""
 
-    def __init__(self, take: Callable[[bytes], int], has_room: Callable[[], bool], events: EventSink) -> None:
+    def __init__(
+        self,
+        take: Callable[[bytes], int],
+        has_room: Callable[[], bool],
+        deps: AgentServerDependencies,
+        acceptor: AcceptorHandle,
+    ) -> None:
         self.received = 0
+
+        def confirm(count: int) -> None:
+            if acceptor.stream is self:  # a later process counts from 0
+                acceptor.child.send(EventsWritten(count))
 
         def take_batch(batch: bytes) -> bool:
             self.received += take(batch)
+            deps.after_written(partial(confirm, self.received))
             return has_room()
 
-        self.inlet = EventReceiver(take_batch, events.room)
+        self.inlet = EventReceiver(take_batch, deps.events.room)
 
 
 class AcceptorHandle:
@@ -75,17 +87,19 @@ class AcceptorEvents:
     """The event streams of all acceptors, and the events that were lost with their processes.
 
     `take` gets a batch and returns its number of events. `taken` returns the number of events that the acceptor with this
-    number ever received, also after it was killed.
+    number ever received, also after it was killed. For `recover` see `NodeJournals`.
     """
 
     def __init__(
         self,
-        events: EventSink,
+        deps: AgentServerDependencies,
         take: Callable[[bytes], int],
         has_room: Callable[[], bool],
         taken: Callable[[int], int],
+        recover: Callable[[str], int],
     ) -> None:
-        self._events = events
+        self._deps = deps
+        self._recover = recover
         self._take = take
         self._has_room = has_room
         self._taken = taken
@@ -97,7 +111,7 @@ class AcceptorEvents:
     def open(self, acceptor: AcceptorHandle) -> EventReceiver:
         """The stream of a new process."""
         acceptor.taken_before = self._taken(acceptor.number)
-        acceptor.stream = AcceptorStream(self._take, self._has_room, self._events)
+        acceptor.stream = AcceptorStream(self._take, self._has_room, self._deps, acceptor)
         return acceptor.stream.inlet
 
     def ended(self, acceptor: AcceptorHandle) -> None:
@@ -106,6 +120,7 @@ class AcceptorEvents:
         if stream is None:
             return
         offered = max(self._taken(acceptor.number) - acceptor.taken_before, acceptor.figures.offered)
+        offered -= self._recover(f"acceptor{acceptor.number}")
 
         async def finish() -> None:
             await stream.inlet.closed.wait()

@@ -11,9 +11,9 @@ from garrison.channel.ports import AgentEvent
 from garrison.channel.server import AgentServer
 from garrison.ground.errors import PeerError
 from garrison.ground.tasks import start
+from garrison.pipeline.event_batch import event_of
 from garrison.registry.model import Agent
 from garrison.wire.counters import Counters
-from garrison.wire.event_line import internal_location
 from garrison.wire.keepalive import Keepalive
 from garrison.workers.acceptor.held_agents import HeldAgents
 from garrison.workers.acceptor.reports import PendingReports
@@ -226,9 +226,7 @@ class HubPorts:
 
     def offer(self, batch: Sequence[AgentEvent]) -> bool:
         for event in batch:
-            agent = event.agent
-            location = internal_location(agent.id, agent.name, agent.ip, event.location)
-            self._outlet.add((event.queue, location, event.text, event.received_at))
+            self._outlet.add(event_of(event))
         return self._outlet.has_room and self._link.has_room
 
     async def room(self) -> None:

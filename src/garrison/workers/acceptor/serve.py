@@ -12,6 +12,7 @@ from pathlib import Path
 
 import uvloop
 
+from garrison.channel.journal_store import EventJournal
 from garrison.channel.ports import AgentServerDependencies
 from garrison.channel.server import AgentServer
 from garrison.config.home import Home
@@ -20,6 +21,7 @@ from garrison.ground.errors import ConfigError, PeerError
 from garrison.ground.garbage import ConnectionWaves, freeze
 from garrison.ground.tasks import TaskSet, pause
 from garrison.pipeline.event_counts_store import FIRST_ACCEPTOR, EventCounts
+from garrison.pipeline.progress import WrittenEvents
 from garrison.workers import messages
 from garrison.workers.acceptor.hub_client import HubPorts
 from garrison.workers.control_link import ControlLink
@@ -56,6 +58,7 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
     def __init__(self) -> None:
         super().__init__()
         self._was_open = False
+        self._written = WrittenEvents()
         self.link = ControlLink(messages.ToAcceptor, self._receive, self._answer, self._lost)
         self.outlet = EventSender()
         self._ports = HubPorts(self.link, self.outlet)
@@ -66,6 +69,9 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
         begin = await self._begin
         home = Home(Path(begin.home))
         begin_logs(home)
+        journal = EventJournal(
+            home, begin.options.garrison_event_journal, f"acceptor{begin.number}", self._clock
+        )
         deps = AgentServerDependencies(
             keys=self._ports,
             bundles=self._ports,
@@ -77,6 +83,8 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
             counter_file=home.sender_counter,
             claims=self._ports,
             count=partial(EventCounts(home.root).note, FIRST_ACCEPTOR + begin.number),
+            journal=journal,
+            after_written=lambda callback: self._written.after(self.outlet.offered, callback),
         )
         server = AgentServer(begin.remote, begin.options, deps, reuse_port=True)
         self._server = self._ports.server = server
@@ -95,6 +103,7 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
         finally:
             await task_set.end()
             await self._flush()
+            journal.close()
 
     async def _flush(self) -> None:
         """Sends the remaining reports and events to the hub."""
@@ -147,6 +156,9 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
             return
         if isinstance(message, messages.EndChild):
             self._stop.set()
+            return
+        if isinstance(message, messages.EventsWritten):
+            self._written.advance(message.count)
             return
         if self._server is None:
             raise PeerError("an order before the beginning")

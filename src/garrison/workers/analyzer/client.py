@@ -108,6 +108,8 @@ class AnalyzerClient:
         match message:
             case AnalyzerFigures():
                 self.events.update(message)
+            case messages.EventsWritten(count=count):
+                self.events.note_written(count)
             case messages.ResponseOrdered(order=order):
                 self.give(order)
             case messages.RequestResults(agent=agent, policy=policy, is_first=is_first):

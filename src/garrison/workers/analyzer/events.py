@@ -11,13 +11,14 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from garrison.alerts.tally import AlertCounts
 from garrison.channel.ports import AgentEvent
 from garrison.ground.clock import Clock
-from garrison.pipeline.event_batch import Event, count_events
+from garrison.pipeline.event_batch import Event, count_events, event_of
 from garrison.pipeline.event_counts_store import HUB, WRITTEN, EventCounts
+from garrison.pipeline.progress import WrittenEvents
 from garrison.registry.model import Agent
 from garrison.wire.event_line import internal_location
 from garrison.workers.event_link import EventSender
@@ -51,6 +52,7 @@ class AnalyzerEvents:
         self._sent_again = 0
         """Number of events at the start of the stream that the last analyzer had too."""
         self._written_before = 0
+        self._written = WrittenEvents()
         self.figures = NO_FIGURES
         self.is_open = asyncio.Event()
 
@@ -81,7 +83,7 @@ class AnalyzerEvents:
     def update(self, figures: AnalyzerFigures) -> None:
         """Takes the analyzer's figures, and drops the events that it has written."""
         self.figures = figures
-        self._forget_written(figures.written)
+        self.note_written(figures.written)
 
     def close(self) -> None:
         """Ends the stream after everything was sent."""
@@ -96,7 +98,7 @@ class AnalyzerEvents:
         if self._sender is not None:
             taken = self._sender.offered
             written = max(self.figures.written, self._counts.read(WRITTEN) - self._written_before)
-            self._forget_written(written)
+            self.note_written(written)
             self._again = [each for end, each in self._unwritten if end > self._sent_again]
             self._unwritten.clear()
             self._unwritten_bytes = 0
@@ -105,9 +107,12 @@ class AnalyzerEvents:
         self._earlier_events += taken - again
         self._earlier_alerts += self.figures.alerts
         self._sender, self.figures = None, NO_FIGURES
+        self._written.advance(self._earlier_events)  # with the dropped ones, so that nobody sends them again
         return again, lost
 
-    def _forget_written(self, written: int) -> None:
+    def note_written(self, written: int) -> None:
+        """The current analyzer has written this number of events."""
+        self._written.advance(self._earlier_events + written)
         while self._unwritten and self._unwritten[0][0] <= written:
             self._unwritten_bytes -= _size(self._unwritten.popleft()[1])
 
@@ -152,9 +157,7 @@ class AnalyzerEvents:
     def offer(self, batch: Sequence[AgentEvent]) -> bool:
         """See `EventPipeline`."""
         for event in batch:
-            agent = event.agent
-            location = internal_location(agent.id, agent.name, agent.ip, event.location)
-            self._send((event.queue, location, event.text, event.received_at))
+            self._send(event_of(event))
         return self.has_room()
 
     def offer_batch(self, batch: bytes) -> int:
@@ -166,19 +169,23 @@ class AnalyzerEvents:
     def offer_lines(self, sender: str, lines: Sequence[bytes], queue: str = "2") -> bool:
         """See `EventPipeline`."""
         at, location = self._clock.now().timestamp(), sender.encode()
-        self._count_own(len(lines))
-        for line in lines:
-            self._send((queue, location, line, at))
+        return self.offer_own([(queue, location, line, at, b"") for line in lines])
+
+    def offer_own(self, events: Sequence[Event]) -> bool:
+        """See `EventPipeline`."""
+        self._own += len(events)
+        self._counts.note(HUB, self._own)
+        for event in events:
+            self._send(event)
         return self.has_room()
+
+    def after_written(self, callback: Callable[[], None]) -> None:
+        """See `EventPipeline`."""
+        self._written.after(self.received + sum(map(_count, self._again + self._waiting)), callback)
 
     def tell(self, agent: Agent, source: bytes, text: bytes, at: float) -> None:
         """See `EventPipeline`."""
-        self._count_own(1)
-        self._send(("1", internal_location(agent.id, agent.name, agent.ip, source), text, at))
-
-    def _count_own(self, events: int) -> None:
-        self._own += events
-        self._counts.note(HUB, self._own)
+        self.offer_own([("1", internal_location(agent.id, agent.name, agent.ip, source), text, at, b"")])
 
     def _send(self, each: Event | bytes) -> None:
         """Sends an event or a batch, and keeps it until it is written."""

@@ -42,7 +42,7 @@ from garrison.workers.messages import (
 from garrison.workers.process import HubChild, begin_logs, begin_process
 
 FIGURES_EVERY_S = 0.25
-"""Halving it sends twice as many messages; doubling it keeps written events longer in the hub's memory."""
+"""Halving it sends twice as many messages; doubling it shows older figures in the status."""
 
 FINISH_WITHIN_S = 8.0
 """Time to analyze the remaining events at the end. Halving it may lose some on a slow disk; doubling it delays a
@@ -79,7 +79,6 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
         self._counts = EventCounts(home.root)
         plan = sink_plan(begin.config)
         self._outputs = AlertSink(home.logs, plan, context, self._clock, unwritten=home.unwritten_alerts)
-        self._outputs.written = self._note_written
         self._orders = RuleOrders(
             begin.config,
             self._outputs.line_of,
@@ -92,6 +91,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
         pipeline.ask = lambda request: self.link.send(
             messages.RequestResults(request.agent, request.policy, request.is_first)
         )
+        pipeline.count_written = self._note_written
         ruleset_reloader.swap = pipeline.swap
         self._pipeline = pipeline
         tap = self._tap = AlertTap(pipeline, self._clock, self._hand_on)
@@ -128,6 +128,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
         """Counts the events whose results are written, so that a killed process loses only the others."""
         self._written = events
         self._counts.note(WRITTEN, events)
+        self.link.send(messages.EventsWritten(events))
 
     async def _finish(self) -> None:
         try:

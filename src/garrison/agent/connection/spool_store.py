@@ -1,0 +1,183 @@
+"""The agent's spool: numbered events in an SQLite file, until a manager confirms them.
+
+    source ──add──▶ commit: events and the positions behind them, in one transaction ──▶ sent ──▶ confirmed: deleted
+
+After a kill, each line is therefore either in the spool with its number, or behind the position in its log.
+Source: docs/decisions/037-at-least-once.md.
+"""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+from collections.abc import Callable
+from itertools import groupby
+from pathlib import Path
+from typing import NamedTuple
+
+from garrison.agent.commands import AgentLogLine
+from garrison.agent.connection.outgoing import QueuedEvent
+from garrison.agent.sources.tail import Position, decode_positions, encode_positions
+from garrison.ground.entropy import Entropy
+from garrison.wire.receipts import encode_number
+
+SPOOL_FORMAT = 1
+
+MAX_SPOOL_BYTES = 32 << 20
+"""Logs wait beyond this size of events, and the file ends at twice of it. Half slows an agent with very long events;
+twice takes more of the host's disk."""
+
+RETRY_S = 5.0
+"""Pause after a failed write. Half loads a full disk with more tries; twice repeats more lines after a kill."""
+
+_PAGE_BYTES = 4096
+_SCHEMA = f"""
+PRAGMA page_size = {_PAGE_BYTES};
+PRAGMA journal_mode = WAL;
+PRAGMA synchronous = NORMAL;
+PRAGMA journal_size_limit = {4 << 20};
+PRAGMA user_version = {SPOOL_FORMAT};
+CREATE TABLE IF NOT EXISTS events (row INTEGER PRIMARY KEY, number BLOB NOT NULL, message BLOB NOT NULL);
+CREATE TABLE IF NOT EXISTS positions (path BLOB PRIMARY KEY, generations BLOB NOT NULL) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS journal (row INTEGER PRIMARY KEY, cursor TEXT NOT NULL);
+"""
+
+
+class SourceProgress(NamedTuple):
+    """The positions in log files, and the cursor of the systemd journal."""
+
+    positions: list[Position]
+    cursor: str
+
+
+class AgentSpool:
+    """The events that no manager has confirmed. While the file fails, events are sent from memory alone."""
+
+    def __init__(self, path: Path, entropy: Entropy, log: Callable[[AgentLogLine], None]) -> None:
+        self._path = path
+        self._log = log
+        self._base = int.from_bytes(entropy.bytes(8)) >> 1
+        """Each run has numbers of its own, so that a restored or copied file gives no number twice."""
+        self._database: sqlite3.Connection | None = None
+        self._row = self._bytes = 0
+        self._sizes: dict[int, int] = {}
+        self._unstored: dict[int, QueuedEvent] = {}
+        self._confirmed: list[tuple[int]] = []
+        self._retry_at: float | None = None
+        self.stored: SourceProgress | None = None
+        """The progress of the last commit; None after an orderly end, which saves it elsewhere."""
+        self.progress: Callable[[], SourceProgress] = lambda: SourceProgress([], "")
+        """Returns the progress of the sources now."""
+
+    def open(self) -> list[QueuedEvent]:
+        """Return the events that the last run left, oldest first. A damaged file is renamed."""
+        try:
+            database = self._connect()
+            rows = database.execute("SELECT row, number, message FROM events ORDER BY row").fetchall()
+            for (cursor,) in database.execute("SELECT cursor FROM journal").fetchall():
+                paths = database.execute("SELECT generations FROM positions").fetchall()
+                self.stored = SourceProgress(
+                    [one for (text,) in paths for one in decode_positions(text)], cursor
+                )
+        except (sqlite3.OperationalError, OSError) as error:
+            self._log(AgentLogLine("ERROR", f"{self._path} is not used until the next start: {error}."))
+            self.close()
+            return []
+        except (sqlite3.DatabaseError, ValueError) as error:
+            self.close()
+            aside = self._path.replace(self._path.with_suffix(".damaged"))
+            self._log(AgentLogLine("ERROR", f"The events in {aside} are not sent: {error}."))
+            return self.open()
+        self._sizes = {row: len(message) for row, _, message in rows}
+        self._row, self._bytes = max(self._sizes, default=0), sum(self._sizes.values())
+        return [QueuedEvent(message, self, row, number) for row, number, message in rows]
+
+    def _connect(self) -> sqlite3.Connection:
+        self._path.touch(0o600)
+        self._database = sqlite3.connect(self._path, timeout=0)
+        self._database.execute("PRAGMA locking_mode = EXCLUSIVE")
+        (version,) = self._database.execute("PRAGMA user_version").fetchone()
+        if version > SPOOL_FORMAT:
+            raise OSError(f"it has the format {version} of a newer release")
+        self._database.executescript(
+            f"{_SCHEMA} PRAGMA max_page_count = {2 * MAX_SPOOL_BYTES // _PAGE_BYTES};"
+        )
+        return self._database
+
+    @property
+    def has_room(self) -> bool:
+        """False while logs must wait."""
+        return self._bytes < MAX_SPOOL_BYTES
+
+    @property
+    def is_stored(self) -> bool:
+        """True when the file has every unconfirmed event. Only then may the positions be saved elsewhere."""
+        return not self._unstored
+
+    def add(self, item: QueuedEvent) -> QueuedEvent:
+        """Return the event with its number, and move its source's position. Call `commit` before you send it."""
+        self._row = row = self._row + 1
+        number = encode_number(self._base + row)
+        self._unstored[row] = QueuedEvent(item.message, self, row, number, is_urgent=item.source is None)
+        self._sizes[row] = len(item.message)
+        self._bytes += len(item.message)
+        item.mark_sent()
+        return self._unstored[row]
+
+    def sent(self, end: int) -> None:
+        """A manager confirmed the event in row `end` (see `outgoing.EventSource`)."""
+        self._bytes -= self._sizes.pop(end)
+        if self._unstored.pop(end, None) is None:
+            self._confirmed.append((end,))
+
+    def commit(self, now: float, *, is_forced: bool = False) -> None:
+        """Store new events and the progress, and delete confirmed events. `now` is monotonic.
+
+        Deletions wait for new events or for the last confirmation, unless the commit is forced.
+        """
+        is_due = self._unstored or (self._confirmed and not self._sizes)
+        if self._database is None or not (is_forced or (is_due and now >= (self._retry_at or now))):
+            return
+        progress = self.progress()
+        try:
+            with self._database as database:
+                if self._confirmed:
+                    database.executemany("DELETE FROM events WHERE row = ?", self._confirmed)
+                if rows := [(row, each.number, each.message) for row, each in self._unstored.items()]:
+                    database.executemany("INSERT INTO events VALUES (?, ?, ?)", rows)
+                if progress != self.stored:
+                    self._store_progress(database, progress)
+        except sqlite3.Error as error:
+            if self._retry_at is None:
+                self._log(AgentLogLine("ERROR", f"{self._path}: {error}. Events are sent without it."))
+            self._retry_at = now + RETRY_S
+            return
+        self.stored, self._unstored, self._confirmed, self._retry_at = progress, {}, [], None
+
+    def _store_progress(self, database: sqlite3.Connection, progress: SourceProgress) -> None:
+        before, after = _by_path(self.stored.positions if self.stored else []), _by_path(progress.positions)
+        for path in before.keys() - after.keys():
+            database.execute("DELETE FROM positions WHERE path = ?", (os.fsencode(path),))
+        for path, generations in after.items():
+            if generations != before.get(path):
+                row = (os.fsencode(path), encode_positions(generations))
+                database.execute("REPLACE INTO positions VALUES (?, ?)", row)
+        if self.stored is None or self.stored.cursor != progress.cursor:
+            database.execute("REPLACE INTO journal VALUES (1, ?)", (progress.cursor,))
+
+    def close(self, *, is_progress_saved: bool = False) -> None:
+        """Close the file. It forgets a progress that is saved elsewhere."""
+        database, self._database = self._database, None
+        if database is None:
+            return
+        try:
+            if is_progress_saved:
+                database.executescript("BEGIN; DELETE FROM positions; DELETE FROM journal; COMMIT;")
+        except sqlite3.Error as error:
+            self._log(AgentLogLine("ERROR", f"{self._path}: {error}. The next start may repeat lines."))
+        finally:
+            database.close()
+
+
+def _by_path(positions: list[Position]) -> dict[str, list[Position]]:
+    return {path: list(group) for path, group in groupby(positions, lambda one: one.path)}

@@ -1,0 +1,246 @@
+"""The event journal: the data that a process has read, until its events are written. It survives a killed process.
+
+    FOLDER/SERIAL-WRITER       | format | released | replayed | replaying | record | record ...
+    record                     | length | CRC-32 | JournalRecord in msgpack
+
+Numbers are u32, little-endian. Records before the offset `released` are done. The next two count the events behind it
+during a replay. Agents' messages are stored as they came, encrypted, because they wait 25 ms for their decryption.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import hashlib
+import logging
+import os
+import stat
+import struct
+import zlib
+from collections import deque
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+
+from garrison.config.home import Home
+from garrison.config.model import JournalMode
+from garrison.ground.clock import Clock
+from garrison.ground.files import sync_folder
+from garrison.ground.tasks import start
+
+JOURNAL_FORMAT = 1
+SHARED_MEMORY = Path("/dev/shm")
+
+SEGMENT_BYTES = 256 << 10
+"""Half creates files twice as often; twice keeps more finished records, and makes a fatal event harder to find."""
+
+MAX_SEGMENTS = 128
+"""Half stops the journal sooner while alerts cannot be written; twice fills the shared memory of a container."""
+
+RETRY_S = 10.0
+"""Pause after a failed write. Half writes more lines to the log; twice leaves more events without the journal."""
+
+SYNC_EVERY_S = 0.025
+"""Half syncs the disk twice as often; twice loses more events in a power failure."""
+
+_HEADER, _RECORD = struct.Struct("<IIII"), struct.Struct("<II")
+
+log = logging.getLogger(__name__)
+
+
+class JournalRecord(NamedTuple):
+    """One read: envelopes with the agent's id as `source`, or lines with the address of a syslog sender."""
+
+    is_sealed: bool
+    source: str
+    at: float
+    messages: list[bytes]
+
+
+_encode = msgspec.msgpack.Encoder().encode
+_decode = msgspec.msgpack.Decoder(JournalRecord).decode
+
+
+def journal_folder(home: Home, mode: int) -> Path:
+    """The folder of all journals of a node; on the disk where the system has no shared memory."""
+    if mode > JournalMode.MEMORY or not os.access(SHARED_MEMORY, os.W_OK):
+        return home.event_journal
+    digest = hashlib.blake2b(os.fsencode(home.root.resolve()), digest_size=12).hexdigest()
+    return SHARED_MEMORY / f"garrison-{digest}-journal"
+
+
+def check_owner(folder: Path) -> None:
+    """Raise `OSError` unless the folder is ours, because every user can create names in shared memory."""
+    found = folder.lstat()
+    if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid():
+        raise PermissionError(f"{folder} is no folder of this user")
+
+
+@dataclass(slots=True)
+class _WrittenSegment:
+    path: Path
+    begin: int
+    """The journal's position at the first record."""
+
+
+class EventJournal:
+    """The journal of one writer. A failure never stops events: they go on without it, and `problem` says so."""
+
+    def __init__(self, home: Home, mode: int, writer: str, clock: Clock) -> None:
+        self._folder = journal_folder(home, mode)
+        self._is_off, self._syncs = mode == JournalMode.OFF, mode == JournalMode.SYNCED
+        self._writer = writer
+        self._clock = clock
+        self._serial = int(clock.now().timestamp() * 1e6)
+        self._segments: deque[_WrittenSegment] = deque()
+        self._descriptor = -1
+        self._full_at = self._released = 0
+        self._retry_at = float("-inf")
+        self._syncing: asyncio.Task[None] | None = None
+        self.position = 0
+        """The bytes of all records so far."""
+        self.problem = ""
+
+    def append(self, source: str, at: float, messages: Sequence[bytes], *, is_sealed: bool) -> None:
+        """Store one read; see `JournalRecord`. `at` is in seconds since 1970."""
+        try:
+            if self.position >= self._full_at and not self._begin_segment():
+                return
+            body = _encode((is_sealed, source, at, messages))
+            record = _RECORD.pack(len(body), zlib.crc32(body)) + body
+            if os.write(self._descriptor, record) < len(record):
+                raise OSError("No space left on device")
+        except OSError as error:
+            self._fail(error)
+            return
+        if self._syncs and self._syncing is None:
+            self._syncing = start(self._sync(self.position), name="journal")
+        self.position += len(record)
+
+    def _begin_segment(self) -> bool:
+        if self._is_off or self._clock.monotonic() < self._retry_at:
+            return False
+        self._close()
+        self._delete_released()
+        if len(self._segments) >= MAX_SEGMENTS:
+            raise OSError("too many events wait for the alert files")
+        self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        check_owner(self._folder)
+        self._serial += 1
+        path = self._folder / f"{self._serial:020}-{self._writer}"
+        self._descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+        self._segments.append(_WrittenSegment(path, self.position))
+        os.write(self._descriptor, _HEADER.pack(JOURNAL_FORMAT, 0, 0, 0))
+        self._full_at = self.position + SEGMENT_BYTES
+        if self.problem:
+            log.info("The event journal is written again.")
+        self.problem = ""
+        return True
+
+    def release(self, position: int) -> None:
+        """Forget the records before `position`, because their events are written."""
+        if position <= self._released:
+            return
+        self._released = position
+        try:
+            self._delete_released()
+            if not self._segments:
+                return
+            header = _HEADER.pack(JOURNAL_FORMAT, position - self._segments[0].begin, 0, 0)
+            if len(self._segments) == 1 and self._descriptor >= 0:
+                os.pwrite(self._descriptor, header, 0)
+            else:
+                _write_header(self._segments[0].path, header)
+        except OSError as error:
+            self._fail(error)
+
+    def _delete_released(self) -> None:
+        segments = self._segments
+        while len(segments) > (self._descriptor >= 0):  # the open one stays
+            if self._released < (segments[1].begin if len(segments) > 1 else self.position):
+                return
+            segments.popleft().path.unlink(missing_ok=True)
+
+    async def _sync(self, synced: int) -> None:
+        try:
+            while synced < self.position:
+                await self._clock.sleep(SYNC_EVERY_S)
+                older = [each.path for each in self._segments if each.begin < synced]
+                new = [each.path for each in self._segments if each.begin >= synced]
+                synced = self.position
+                await asyncio.to_thread(_sync_files, older[-1:] + new, self._folder if new else None)
+        except OSError as error:
+            self._fail(error)
+        finally:
+            self._syncing = None
+
+    def _fail(self, error: OSError) -> None:
+        self._close()
+        self._retry_at = self._clock.monotonic() + RETRY_S
+        reason = f"{self._folder}: {error.strerror or error}"
+        if not self.problem:
+            log.error(
+                "The event journal is not written, so a kill of this node would lose events: %s", reason
+            )
+        self.problem = f"its event journal is not written, so a kill would lose events: {reason}"
+
+    def _close(self) -> None:
+        descriptor, self._descriptor, self._full_at = self._descriptor, -1, 0
+        if descriptor >= 0:
+            os.close(descriptor)
+
+    def close(self) -> None:
+        """Close the journal. Records that are not released stay for the next start."""
+        if self._syncing is not None:
+            self._syncing.cancel()
+        try:
+            self._close()
+            self._delete_released()
+        except OSError as error:
+            self._fail(error)
+
+
+class LeftSegment:
+    """A file of a process that has ended. All methods raise `OSError`.
+
+    The events from `replayed` to `replaying` were in the analysis when an earlier replay ended.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        content = path.read_bytes().ljust(_HEADER.size, b"\0")
+        version, self._released, self.replayed, self.replaying = _HEADER.unpack_from(content)
+        if version > JOURNAL_FORMAT:
+            raise OSError(f"it has the format {version} of a newer release")
+        self.records: list[JournalRecord] = []
+        place = _HEADER.size + self._released
+        with contextlib.suppress(struct.error, ValueError):
+            while place < len(content):
+                length, checksum = _RECORD.unpack_from(content, place)
+                body = content[place + _RECORD.size : place + _RECORD.size + length]
+                if zlib.crc32(body) != checksum:
+                    break
+                self.records.append(_decode(body))
+                place += _RECORD.size + length
+        self.damaged_bytes: int = max(0, len(content) - place)
+
+    def note(self, replayed: int, replaying: int) -> None:
+        """Store the progress of the replay."""
+        self.replayed, self.replaying = replayed, replaying
+        _write_header(self.path, _HEADER.pack(JOURNAL_FORMAT, self._released, replayed, replaying))
+
+
+def _write_header(path: Path, header: bytes) -> None:
+    with path.open("r+b", buffering=0) as file:
+        file.write(header)
+
+
+def _sync_files(paths: Sequence[Path], folder: Path | None) -> None:
+    for path in paths:
+        with contextlib.suppress(FileNotFoundError), path.open("rb") as file:  # missing: released meanwhile
+            os.fdatasync(file.fileno())
+    if folder is not None:
+        sync_folder(folder)

@@ -1,0 +1,43 @@
+"""Numbered events and their receipts: Garrison's extension of the agent channel over TCP. Pure.
+
+    agent      #!-agent startup {"version":"v4.14.7","receipts":1}      stock managers read only `version`
+    manager    #!-agent ack receipts                                    only to an agent that asked
+    agent      #+00c0ffee0000002a1:/var/log/auth.log:TEXT               only after that answer
+    manager    #!-written 00c0ffee0000002a                              this event and all before it on this connection
+
+An event keeps its number in each connection and after a restart of the agent.
+Source: docs/decisions/037-at-least-once.md.
+"""
+
+from __future__ import annotations
+
+import re
+import zlib
+
+AGREED = b"#!-agent ack receipts"
+NUMBERED = b"#+"
+RECEIPT = b"#!-written "
+
+HEADER_BYTES = 18
+"""The mark and 16 hex digits. With more, the longest event would not fit into a frame."""
+
+_HEADER = re.compile(rb"#\+([0-9a-f]{16})")
+
+
+def encode_number(number: int) -> bytes:
+    """The wire form of a number from 0 to 2**64 - 1."""
+    return b"%016x" % number
+
+
+def split_number(message: bytes) -> tuple[bytes, bytes]:
+    """The number and the event of a message. A message without a valid number is returned whole, with an empty one."""
+    found = _HEADER.match(message)
+    return (found[1], message[HEADER_BYTES:]) if found else (b"", message)
+
+
+def event_id(agent_id: str, number: bytes, event: bytes) -> bytes:
+    """The id that every node gives this event, such as `001-00c0ffee0000002a9f31c0aa`.
+
+    It ends with a checksum, because a virtual machine that returns to a snapshot uses its numbers again.
+    """
+    return b"%b-%b%08x" % (agent_id.encode(), number, zlib.crc32(event))

@@ -1,0 +1,75 @@
+"""The agent's spool after a kill, on a full disk, and with a damaged file."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from garrison.agent.connection import spool_store
+from garrison.agent.connection.outgoing import QueuedEvent
+from garrison.agent.connection.spool_store import AgentSpool, SourceProgress
+from garrison.agent.sources.tail import position
+from garrison.ground.entropy import SystemEntropy
+
+
+class Spooled:
+    """A spool with one log, whose position counts lines."""
+
+    def __init__(self, folder: Path) -> None:
+        folder.mkdir(exist_ok=True)
+        self.folder, self.offset, self.logged = folder, 0, []
+        self.spool = AgentSpool(folder / "spool.db", SystemEntropy(), self.logged.append)
+        self.left = self.spool.open()
+        self.spool.progress = lambda: SourceProgress([position("/log\udcff", 1, 2, self.offset, b"")], "c")
+
+    def sent(self, end: int) -> None:
+        self.offset = end
+
+    def add(self, message: bytes) -> QueuedEvent:
+        return self.spool.add(QueuedEvent(message, self, self.offset + 1))
+
+    def after_kill(self) -> Spooled:
+        return Spooled(shutil.copytree(self.folder, self.folder.with_name(self.folder.name + "+")))
+
+
+def test_events_and_positions_survive_together(tmp_path: Path) -> None:
+    run = Spooled(tmp_path / "a")
+    confirmed, second = run.add(b"1"), run.add(b"2")
+    run.spool.commit(0)
+    confirmed.mark_sent()
+    third = run.add(b"3")
+    run.spool.commit(0)
+    never_sent = run.add(b"4")
+    later = run.after_kill()
+    assert [(each.message, each.number) for each in later.left] == [
+        (b"2", second.number),
+        (b"3", third.number),
+    ]
+    assert later.spool.stored == ([position("/log\udcff", 1, 2, 3, b"")], "c")
+    assert later.add(b"other").number != never_sent.number
+    later.spool.close(is_progress_saved=True)
+    assert later.after_kill().spool.stored is None
+
+
+def test_a_full_file_keeps_its_old_position(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(spool_store, "MAX_SPOOL_BYTES", 50_000)
+    run = Spooled(tmp_path / "a")
+    run.spool.commit(0, is_forced=True)
+    events = [run.add(bytes(60_000)) for _ in range(2)]
+    run.spool.commit(0)
+    assert not run.spool.has_room and not run.spool.is_stored and "disk is full" in run.logged[0].text
+    assert run.after_kill().spool.stored.positions[0].offset == 0
+    events[0].mark_sent()
+    run.spool.commit(spool_store.RETRY_S)
+    assert run.spool.is_stored and run.spool.stored.positions[0].offset == 2
+
+
+def test_a_damaged_file_is_kept_and_replaced(tmp_path: Path) -> None:
+    (tmp_path / "spool.db").write_bytes(b"no database" * 1000)
+    run = Spooled(tmp_path)
+    run.add(b"1")
+    run.spool.commit(0)
+    assert run.spool.is_stored and "spool.damaged" in run.logged[0].text
+    assert (tmp_path / "spool.damaged").read_bytes().startswith(b"no database")

@@ -1,0 +1,92 @@
+"""Reads stay in the journal, and agents get no receipt, until the events are written."""
+
+from __future__ import annotations
+
+import random
+from pathlib import Path
+
+from garrison.wire import control, receipts
+from garrison.wire.agent_message import MAX_MESSAGE_BYTES
+from tests.agent.test_against_manager import Relay, agent_running, lay_out
+from tests.channel.lab import WEB, Node, running, scene
+from tests.channel.test_journal_store import journal_in, left
+from tests.support.peers.stock_agent import StockAgent
+from tests.support.wait import until
+
+
+def numbered(number: int, event: bytes) -> bytes:
+    return receipts.NUMBERED + receipts.encode_number(number) + event
+
+
+def test_a_stock_agent_is_journaled_and_gets_no_receipt(tmp_path: Path) -> None:
+    async def play() -> None:
+        async with running(Node(tmp_path, journal=journal_in(tmp_path))) as node:
+            agent = await StockAgent(WEB).connect(node.port)
+            assert await agent.hello() == control.ACK
+            node.free.clear()
+            agent.send(*[b"1:log:line"] * 300, numbered(1, b"1:log:not agreed"))
+            await until(lambda: node.unwritten)
+            node.write()
+            assert node.count < 300 and len(left(tmp_path)) == 301, "the session holds the rest"
+            node.free.set()
+            await until(lambda: node.write() or not left(tmp_path))
+            agent.keepalive()
+            assert await agent.receive() == control.ACK
+            assert [event.id for event in node.events] == [b""] * 300
+            agent.close()
+
+    scene(play())
+
+
+def test_the_receipt_follows_the_writing_and_covers_invalid_events(tmp_path: Path) -> None:
+    longest = b"1:log:" + random.Random(1).randbytes(MAX_MESSAGE_BYTES - 6)
+
+    async def play() -> None:
+        async with running(Node(tmp_path, journal=journal_in(tmp_path))) as node:
+            agent = await StockAgent(WEB).connect(node.port)
+            agent.send(control.encode_startup("v4.14.7", wants_receipts=True))
+            assert await agent.receive() == receipts.AGREED
+            agent.send(numbered(7, longest), b'#+","level":"00000' + b"1:log:x", numbered(8, b"no event"))
+            for _ in range(2):
+                agent.keepalive()
+                assert await agent.receive() == control.ACK
+            node.write()
+            while (receipt := await agent.receive()) != b"#!-written 0000000000000008":
+                assert receipt == b"#!-written 0000000000000007"
+            (event,) = node.events
+            assert event.text == longest[6:] and event.id.startswith(b"001-0000000000000007")
+            agent.close()
+
+    scene(play())
+
+
+def test_our_agent_repeats_an_event_with_its_id_until_the_receipt(tmp_path: Path) -> None:
+    home, log = tmp_path / "agent", tmp_path / "app.log"
+    log.touch()
+
+    async def play() -> None:
+        node = Node(tmp_path, journal=journal_in(tmp_path))
+        relay = Relay(node.port)
+
+        def ids(text: bytes) -> list[bytes]:
+            return [event.id for event in node.events if event.text == text]
+
+        async with running(node), relay.listening() as port:
+            lay_out(home, WEB, [port], log)
+            async with agent_running(home):
+                await until(lambda: node.events)
+                log.write_text("first\n")
+                await until(lambda: ids(b"first"))
+                log.write_text("")  # now only the spool has the line
+                relay.cut()
+                await until(lambda: len(ids(b"first")) == 2)
+            async with agent_running(home):
+                await until(lambda: len(ids(b"first")) == 3)
+                node.server.move(WEB.id, 0)
+                connections = len(relay.connections)
+                await until(lambda: node.write() or len(relay.connections) > connections)
+                log.write_text("second\n")
+                await until(lambda: node.write() or ids(b"second"))
+        assert ids(b"first") == [ids(b"first")[0]] * 3 and ids(b"first")[0]
+
+    scene(play())
