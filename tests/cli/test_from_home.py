@@ -78,3 +78,24 @@ def test_an_import_names_closed_ports_and_an_unreadable_configuration(
     (former / "etc/ossec.conf").write_text("<ossec_config>")
     assert main(command) == 1
     assert "not imported: all settings" in capsys.readouterr().err
+
+
+def test_every_file_and_option_that_stays_behind_is_named(
+    tmp_path: Path, former: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    for path in ("etc/rootCA.pem", "etc/local_internal_options.conf", "queue/db/001.db", "scripts/a/b.sh"):
+        (former / path).parent.mkdir(parents=True, exist_ok=True)
+        (former / path).touch()
+    (former / "etc/ossec.conf").write_text(CONF.replace("<auth>", "<auth><purge>no</purge>"))
+    init_manager(tmp_path / "new", "--from-home", str(former))
+    lines = [
+        line.split(": ") for line in capsys.readouterr().out.splitlines() if line.startswith("not imported")
+    ]
+    assert [line[1] for line in lines] == [
+        "etc/local_internal_options.conf",
+        "etc/rootCA.pem, scripts",
+        "queue/db",
+        "ruleset/rules/noisy.xml",
+        "<auth> of etc/ossec.conf",
+    ]
+    assert lines[-1][2] == "purge"

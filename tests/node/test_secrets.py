@@ -11,6 +11,7 @@ import httpx
 
 from garrison.api.route_table import all_routes
 from garrison.console.page_table import all_page_routes
+from tests.cli.diagnose.test_collect import archive_texts
 from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import KEY, Cluster, cluster
 
@@ -45,6 +46,7 @@ TOOLS = (
     "garrison cluster identities",
     "garrison cluster terms",
     "garrison cluster config history",
+    "garrison agents show 001",
     "garrison check-config",
     "garrison outputs list",
     "garrison outputs test slack",
@@ -97,6 +99,9 @@ def test_secrets_stay_where_they_belong(tmp_path: Path) -> None:
             for path in (home / "logs").rglob("*")
             if path.is_file()
         }
+        assert "missing" not in output(nodes, f"garrison diagnose {tmp_path}/report")
+        seen |= {f"diagnose {name}": text for name, text in archive_texts(tmp_path / "report").items()}
+        assert '"master": "m1"' in seen["diagnose figures/cluster_status.json"]
         seen["terminal"] = nodes["m1"].log()
         assert sum("web-1" in text for text in seen.values()) > 10, "they all see the agent, and not its key"
         found = [

@@ -118,6 +118,8 @@ class Cluster:
     """Internal options of every node, such as `garrison.acceptors`."""
     api_port: str = "off"
     console_port: str = "off"
+    program: tuple[str, ...] = GARRISON
+    """The command that creates and runs new nodes."""
 
     def __getitem__(self, name: str) -> NodeProcess:
         return self.nodes[name]
@@ -136,7 +138,10 @@ class Cluster:
             "--agent-port", str(self.agent_port), "--enroll-port", str(self.enroll_port),
             "--api-port", self.api_port, "--console-port", self.console_port, *proof, *secret, *more,
         ]  # fmt: skip
-        done = run_garrison(words)
+        if self.program == GARRISON:
+            done = run_garrison(words)
+        else:
+            done = subprocess.run([*self.program, *words], capture_output=True, text=True, timeout=120)
         assert done.returncode == 0, done.stdout + done.stderr
         with (home / "etc/local_internal_options.conf").open("a") as file:
             file.writelines(f"{name}={value}\n" for name, value in self.options.items())
@@ -144,7 +149,7 @@ class Cluster:
             # Tests poll the API, so they would reach the rate limit.
             with (home / "api/configuration/api.yaml").open("a") as file:
                 file.write("access:\n  max_request_per_minute: 0\n")
-        node = self.nodes[name] = NodeProcess(name, address, home)
+        node = self.nodes[name] = NodeProcess(name, address, home, program=self.program)
         return node
 
     def start(self, *names: str) -> None:
@@ -283,6 +288,7 @@ def cluster(
     options: dict[str, int] | None = None,
     has_api: bool = False,
     has_console: bool = False,
+    program: tuple[str, ...] = GARRISON,
 ) -> Iterator[Cluster]:
     """`masters` candidates m1, m2, ... that are the engine's members, and `workers` w1, w2, ...; all ready unless
     `start` is False. With `has_api` each serves the API at its address,
@@ -291,6 +297,7 @@ def cluster(
     members = tuple(f"{block}.{number + 1}" for number in range(masters))
     port, engine_port, agent_port, enroll_port, api_port, console_port = free_ports(6)
     nodes = Cluster(folder, members, port, engine_port, agent_port, enroll_port, options=options or {})
+    nodes.program = program
     nodes.api_port = str(api_port) if has_api or has_console else "off"
     nodes.console_port = str(console_port) if has_console else "off"
     nodes.options = {

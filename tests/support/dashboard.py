@@ -1,14 +1,20 @@
-"""The queries of the dashboard for Grafana, as the series and labels that they ask for."""
+"""The queries of the dashboard for Grafana, as the series and labels that they ask for; the alert rules."""
 
 from __future__ import annotations
 
 import json
 import re
+import shutil
+import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 DASHBOARD = Path(__file__).resolve().parents[2] / "contrib/grafana/garrison.json"
+ALERT_RULES = DASHBOARD.parents[1] / "prometheus/garrison.rules.yml"
 GIVEN_BY_PROMETHEUS = {"job", "instance"}
 
 
@@ -47,3 +53,13 @@ def given_series(text: str) -> set[tuple[str, str]]:
     for name, labels in re.findall(r"^(garrison_\w+)(?:\{(.*)\})? \S+$", text, re.MULTILINE):
         found |= {(name, ""), *((name, label) for label in re.findall(r'(\w+)="', labels))}
     return found
+
+
+def promtool(*words: str, text: str = "") -> str:
+    """Return the output of Prometheus' own tool, which must succeed."""
+    program = shutil.which("promtool") or shutil.which("promtool", path=Path(sys.executable).parent)
+    if program is None:
+        pytest.skip("promtool is not installed: run scripts/debian-packages")
+    done = subprocess.run([program, *words], input=text, capture_output=True, text=True, timeout=120)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout

@@ -222,6 +222,11 @@ class MetricFigures(Struct, kw_only=True, frozen=True):
     agents_by_status: Mapping[str, int]
     waiting_bytes: int
     logged: Mapping[str, int]
+    started_at: float = 0.0
+    disks: Mapping[str, tuple[int, int]] = {}
+    """Folder -> free bytes and size of its file system."""
+    resident_bytes: Mapping[str, int] = {}
+    host_memory: Mapping[str, int] = {}
 
 
 @row("metrics", Via.API, WITHIN_S)

@@ -16,6 +16,7 @@ import signal
 import subprocess
 import sys
 import time
+from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -26,6 +27,8 @@ from garrison.cluster.questions.nodes import ReloadNode, ShowOwnStatus
 from garrison.config.load import load_agent, load_kind, load_manager
 from garrison.ground import version
 from garrison.ground.errors import ConfigError, Refused, StoreError
+from garrison.ground.log import printable
+from garrison.ground.processes import exit_text
 
 NODE_PARTS = (
     "wazuh-clusterd",
@@ -44,6 +47,11 @@ START_TIMEOUT_S = 60.0
 ALONE_AFTER_S = 10.0
 """Time until a node without a master is reported. Half may report an ordinary election; twice makes the operator wait
 longer before starting the next node."""
+REFUSED_AFTER_S = 4.0
+"""Time that a refusal must last. Half may blame a node that first met the one member with a wrong key; twice delays the
+reason."""
+MAX_REASON_LINES = 10
+"""Last lines of a process that ended. Half cuts a list of faults; twice buries the reason in a traceback."""
 STOP_TIMEOUT_S = 90.0
 """The node reads the remaining events of its agents and writes the alerts before it ends. Half may kill a node with a
 slow disk; twice lets the restart of a hanging process take minutes."""
@@ -170,8 +178,8 @@ def start(service: Service, as_json: bool) -> int:
     print_line(f"Starting Garrison v{version.GARRISON}...")
     pid = running_pid(service)
     if pid is None:
-        process = _spawn(service)
-        if not _wait_ready(service, process, print_line):
+        if fault := _launch(service, print_line):
+            print(f"ERROR: {fault}", file=sys.stderr)
             failed = service.parts[0]
             print_line(f"{failed} did not start correctly. See {service.home}/logs/ossec.log")
             _print_json(as_json, [{"daemon": failed, "status": "error"}])
@@ -329,29 +337,45 @@ def _spawn(service: Service) -> subprocess.Popen[bytes]:
     return process
 
 
-def _wait_ready(
-    service: Service, process: subprocess.Popen[bytes], print_line: Callable[[str], None]
-) -> bool:
-    state = service.home / AGENT_STATE
-    began = time.time()
-    deadline = time.monotonic() + START_TIMEOUT_S
-    while time.monotonic() < deadline:
+def _launch(service: Service, print_line: Callable[[str], None]) -> str:
+    """Start the process and wait until it is ready. Return the reason of a failure, or an empty text."""
+    state, output = service.home / AGENT_STATE, service.home / "logs/garrison.out"
+    offset = output.stat().st_size if output.exists() else 0
+    process, began_at, began = _spawn(service), time.time(), time.monotonic()
+    unrefused_s, is_told, problems = 0.0, False, ["it does not answer"]
+    while (waited_s := time.monotonic() - began) < START_TIMEOUT_S:
         if process.poll() is not None:
             service.pid_file.unlink(missing_ok=True)
-            return False
+            return _last_words(output, offset) or f"the {service.kind} {exit_text(process.returncode)}"
         if service.kind == "agent":
-            if state.exists() and state.stat().st_mtime >= began - 1:
-                return True
+            if state.exists() and state.stat().st_mtime >= began_at - 1:
+                return ""
         else:
             with contextlib.suppress(NotRunning, Refused):
                 status = ask(service.home, ShowOwnStatus(), timeout_s=5.0)
-                if status.ready:
-                    return True
-                if text := missing_members_text(status.awaits, time.time() - began):
-                    print_line(text)
-                    return True
+                problems = list(status.problems)
+                if not status.refusal:
+                    unrefused_s = waited_s
+                    if status.ready:
+                        return ""
+                    if text := missing_members_text(status.awaits, waited_s):
+                        print_line(text)
+                        return ""
+                    if status.engine == "away" and status.awaits and waited_s > ALONE_AFTER_S and not is_told:
+                        print_line(
+                            f"Waiting for the cluster engine at {status.awaits[0]}: is that node running and reachable?"
+                        )
+                        is_told = True
+                elif waited_s - unrefused_s > REFUSED_AFTER_S:
+                    return f"{status.refusal}. The node keeps trying: restart it after the correction"
         time.sleep(0.05)
-    return False
+    return "; ".join([f"the {service.kind} runs, but is not ready after {START_TIMEOUT_S:g} s", *problems])
+
+
+def _last_words(output: Path, offset: int) -> str:
+    with output.open("rb") as file:
+        file.seek(offset)
+        return "\n".join(printable(line.rstrip(), None) for line in deque(file, MAX_REASON_LINES))
 
 
 def missing_members_text(members: Sequence[str], waited_s: float) -> str:

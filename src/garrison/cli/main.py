@@ -122,6 +122,10 @@ def _module(name: str) -> SubcommandModule:  # noqa: C901  one case for each com
             from garrison.demo import command
 
             return command
+        case "diagnose":
+            from garrison.cli.diagnose import collect
+
+            return collect
         case "context":
             from garrison.cli.target import contexts
 
@@ -166,6 +170,7 @@ HELP = {
     "import-home": "import agents, groups and rules of an existing manager",
     "backup": "save agents, groups and shared files in one file",
     "restore": "restore a backup into a cluster",
+    "diagnose": "write configuration, logs and figures into one archive, without secrets",
     "context": "name the nodes that commands talk to, and choose the current one",
     "login": "log in to a cluster on other hosts",
     "completion": "print the completion script for bash, zsh or fish",

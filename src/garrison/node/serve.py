@@ -20,6 +20,7 @@ from garrison.ground.errors import GarrisonError
 from garrison.ground.garbage import collect_rarely
 from garrison.ground.tasks import Stop, TaskSet, every, first_of, pause
 from garrison.node.assemble import Node
+from garrison.node.formats_store import claim_formats
 from garrison.node.group_faults_collect import CHECK_EVERY_S
 
 log = logging.getLogger(__name__)
@@ -58,6 +59,7 @@ async def serve(home: Home, clock: Clock, entropy: Entropy) -> int:
     """Run the node until it is stopped. Return the exit status: 0, RESTART, or 1 after a fault."""
     try:
         loaded = load_manager(home)
+        claim_formats(home)
         node = Node(home, loaded, clock, entropy)
     except GarrisonError as error:
         return _failed(error)

@@ -133,6 +133,7 @@ class NodeStatus:
             parts=[PartStatus(name, is_up) for name, is_up in self._running().items()],
             problems=[*alarms, *self._problems(processes)],
             alarms=alarms,
+            refusal=self._refusal(),
             agents=self._connected(),
             max_agents=agents.max_agents() if agents is not None else 0,
             waiting=agents.waiting() if agents is not None else 0,
@@ -183,7 +184,7 @@ class NodeStatus:
             node.analysis.outputs.reason(),
             *(f"no agents are taken: {reason.value}" for reason in self._closed()),
             f"{waiting} agents wait for admission (garrison.admit_per_s)" if waiting else "",
-            node.link.refusal,
+            self._refusal(),
             self._engine_problem(),
             node.enrollment.fault() if node.enrollment is not None else "",
             node.membership.fault(),
@@ -203,6 +204,14 @@ class NodeStatus:
             *node.old_agents.problems(),
         ]
         return [fault for fault in faults if fault]
+
+    def _refusal(self) -> str:
+        """A member with a wrong key reaches its own engine, so only that engine sees the refusal."""
+        node = self._node
+        if node.engine is None or node.lease.holder() or not (others := node.engine.foreign_members()):
+            return node.link.refusal
+        remedy = "<key> and <name> in <cluster> must be equal on all nodes"
+        return f"this node and {', '.join(others)} reject each other: {remedy}"
 
     def _engine_problem(self) -> str:
         if not self._node.link.is_connected():

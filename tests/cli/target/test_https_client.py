@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import re
 import time
 from collections.abc import Iterator
 from contextlib import redirect_stderr, redirect_stdout
@@ -13,6 +14,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from garrison.cli import control
 from garrison.cli.history.alerts import new_alerts
 from garrison.cli.main import main
 from garrison.cli.target import https_client
@@ -20,8 +22,10 @@ from garrison.cli.target.client import LocalTarget
 from garrison.cli.target.https_client import RemoteTarget
 from garrison.cluster.control.context_store import contexts_path, load_contexts
 from garrison.enrollment.tls_store import make_certificate
+from garrison.ground import version
 from garrison.ground.errors import Refused
 from tests.support.cluster import Cluster, cluster
+from tests.support.dashboard import ALERT_RULES, promtool
 
 pytestmark = pytest.mark.slow
 
@@ -155,3 +159,34 @@ def test_a_token_is_renewed_after_half_of_its_life(nodes: Cluster, monkeypatch: 
 def test_the_socket_gives_no_user_token_or_stream(line: str, nodes: Cluster) -> None:
     with pytest.raises(Refused, match="needs a token"):
         LocalTarget(nodes["m1"].home).call(*line.split())
+
+
+def test_the_metrics_serve_the_alert_rules_and_follow_the_naming_rules() -> None:
+    text = b"".join(administrator().download("/metrics", {})).decode()
+    values = {name: float(value) for name, value in re.findall(r"(?m)^garrison_(\S+) (\S+)$", text)}
+    assert 0 < values['disk_free_bytes{folder="logs"}'] < values['disk_size_bytes{folder="logs"}']
+    assert (
+        1 << 20
+        < values['resident_memory_bytes{process="children"}']
+        < values['host_memory_bytes{kind="total"}']
+    )
+    assert values[f'build_info{{version="{version.GARRISON}"}}'] == 1
+    assert set(re.findall(r"garrison_\w+", ALERT_RULES.read_text())) <= set(re.findall(r"garrison_\w+", text))
+    promtool("check", "metrics", text=text)
+
+
+def test_a_start_that_fails_gives_its_reason(
+    nodes: Cluster, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(control, "REFUSED_AFTER_S", 0.0)
+    monkeypatch.setattr(control, "ALONE_AFTER_S", control.START_TIMEOUT_S)
+    first = nodes["m1"].address
+    home = nodes.add("w1", f"{first}00", "worker", "--key", "z" * 32).home
+    try:
+        assert control.main(["start", "--home", str(home)]) == 1
+    finally:
+        control.main(["stop", "--home", str(home)])
+    assert "the cluster rejects this node: <key>" in capsys.readouterr().err
+    (home / "queue/formats.json").write_text('{"release": "9.0.0", "formats": {"registry": 9}}')
+    assert control.main(["start", "--home", str(home)]) == 1
+    assert "Garrison 9.0.0 wrote 'registry' in format 9" in capsys.readouterr().err

@@ -1,7 +1,7 @@
 """Real nodes that are one version apart work together and replace each other as master; nodes two versions apart
 refuse.
 
-No release exists to test against this one yet, so a test double sends the numbers and members of the next version.
+A test double sends the numbers and members of the next version. `test_previous_release.py` runs the real previous one.
 """
 
 from __future__ import annotations

@@ -5,11 +5,13 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
+from contextlib import suppress
 
 from garrison.alerts.tally import AlertCounts
 from garrison.api.questions import MetricFigures
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.questions.nodes import OwnStatus
+from garrison.cluster.status.commands import disk_space
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError
 from garrison.ground.log import LevelCounter
@@ -36,6 +38,7 @@ class NodeFigures:
         self._waiting_bytes = waiting_bytes
         self._clock = clock
         self._started_at = clock.monotonic()
+        self._start_time = clock.now().timestamp()
         self._master = parts.lease.holder()
         self._changes = 0
         parts.lease.on_change(self._elected)
@@ -52,6 +55,7 @@ class NodeFigures:
     async def now(self) -> MetricFigures:
         """All figures."""
         parts = self._parts
+        resident, host = await asyncio.to_thread(_memory)
         is_connected = parts.link.is_connected()
         return MetricFigures(
             status=self._status(),
@@ -64,6 +68,12 @@ class NodeFigures:
             agents_by_status=by_state(parts.status_table.all(), parts.registry.count()),
             waiting_bytes=self._waiting_bytes(),
             logged={level: self._logged.counts[level] for level in ("warning", "error", "critical")},
+            started_at=self._start_time,
+            disks={
+                path.name: disk_space(path) for path in (parts.home.logs, parts.home.queue, parts.home.engine)
+            },
+            resident_bytes=resident,
+            host_memory=host,
         )
 
     async def _lag(self) -> dict[str, int]:
@@ -74,3 +84,17 @@ class NodeFigures:
         except (FabricError, TimeoutError):
             return {}
         return {node: lag for node, lag in found.items() if lag >= 0}
+
+
+def _memory() -> tuple[dict[str, int], dict[str, int]]:
+    """Return the resident bytes of this process and of its children, such as the engine; and the host's bytes."""
+    import psutil  # a node that nobody scrapes does not load it
+
+    own, host, children = psutil.Process(), psutil.virtual_memory(), 0
+    for child in own.children(recursive=True):
+        with suppress(psutil.Error):  # it has just ended
+            children += child.memory_info().rss
+    return {"node": own.memory_info().rss, "children": children}, {
+        "total": host.total,
+        "available": host.available,
+    }

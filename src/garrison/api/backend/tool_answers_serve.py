@@ -10,7 +10,7 @@ from typing import Any
 
 from garrison.api.http.application_serve import Application
 from garrison.api.http.request import RequestHead
-from garrison.api.http.routes import JSON
+from garrison.api.http.routes import JSON, RESULT
 from garrison.api.security.accounts_serve import Caller
 from garrison.api.security.model import User
 from garrison.api.security.rights import Rights
@@ -30,7 +30,9 @@ class ToolAnswers:
     async def _call(self, asked: CallApi) -> tuple[int, Any]:
         path, _, query = asked.target.partition("?")
         route = self._application.router.find(path)[0].get(asked.method)
-        if route and (route.path.startswith("/security") or route.content_types or not route.actions):
+        if route and (
+            route.path.startswith("/security") or RESULT not in route.content_types or not route.actions
+        ):
             raise Refused(f"{route.method} {route.path} needs a token: call it over HTTPS", 4000)
 
         async def read_body(max_bytes: int) -> bytes:

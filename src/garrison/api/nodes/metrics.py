@@ -59,6 +59,7 @@ def node_metrics(report: MetricFigures) -> list[Metric]:
     """The metrics in a node's answer to `ShowMetrics`."""
     return [
         *_of_node(report),
+        *_of_resources(report),
         *_of_events(report),
         *_of_cluster(report),
         *_of_outputs(report.status.outputs),
@@ -68,7 +69,16 @@ def node_metrics(report: MetricFigures) -> list[Metric]:
 def _of_node(report: MetricFigures) -> list[Metric]:
     parts = {each.name: each.running for each in report.status.parts}
     return [
-        one("garrison_up_seconds", "Seconds since the node started.", report.uptime_s),
+        by(
+            "version", "garrison_build_info", "The version of Garrison; always 1.", {report.status.version: 1}
+        ),
+        one("garrison_start_time_seconds", "Start of the node, in seconds since 1970.", report.started_at),
+        one(
+            "garrison_accepting_agents",
+            "Whether the node takes new connections of agents.",
+            report.status.open,
+        ),
+        one("garrison_alarms", "Critical problems of this node.", len(report.status.alarms)),
         one("garrison_ready", "Whether agents and tools are served.", report.status.ready),
         one("garrison_connections", "Agents that are connected to this node.", report.status.agents),
         one("garrison_waiting_agents", "Agents in the admission queue.", report.status.waiting),
@@ -81,6 +91,27 @@ def _of_node(report: MetricFigures) -> list[Metric]:
             "Warnings and errors in the node's log.",
             report.logged,
             "counter",
+        ),
+    ]
+
+
+def _of_resources(report: MetricFigures) -> list[Metric]:
+    free = {folder: free for folder, (free, size) in report.disks.items() if size}
+    sizes = {folder: report.disks[folder][1] for folder in free}
+    return [
+        by("folder", "garrison_disk_free_bytes", "Free space of the file system of a folder.", free),
+        by("folder", "garrison_disk_size_bytes", "Size of the file system of a folder.", sizes),
+        by(
+            "process",
+            "garrison_resident_memory_bytes",
+            "Resident memory of the node and its children.",
+            report.resident_bytes,
+        ),
+        by(
+            "kind",
+            "garrison_host_memory_bytes",
+            "Total and available memory of the host.",
+            report.host_memory,
         ),
     ]
 

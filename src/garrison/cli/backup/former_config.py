@@ -62,9 +62,20 @@ class FormerConfig:
         """Return the paths in `<ruleset>` that lie outside the shared folders. Their files are not imported."""
         return [each.text for each in self._options("ruleset") if _moved(each) is None]
 
-    def other_sections(self) -> list[str]:
-        """Return the names of the sections that are not imported, or only in part."""
-        return sorted({each.name for each in self.sections} - {*IMPORTED_SECTIONS, "ruleset"})
+    def other_options(self, *, has_ports: bool) -> dict[str, list[str]]:
+        """Return the names of the options that are not imported, by section. `has_ports` is True for a new home."""
+        taken: dict[str, tuple[str, ...]] = {"global": (*GLOBAL_OPTIONS, *ARCHIVE_OPTIONS)}
+        if has_ports:
+            taken |= {"remote": ("connection", "port", "protocol"), "auth": ("port",)}
+        found: dict[str, set[str]] = {}
+        for section in self.sections:
+            if section.name not in (*IMPORTED_SECTIONS, "ruleset") and not (
+                has_ports and _is_syslog(section)
+            ):
+                title = f"{section.name} {section.attributes.get('name', '')}".strip()
+                names = {each.name for each in section.children}.difference(taken.get(section.name, ()))
+                found.setdefault(title, set()).update(names)
+        return {title: sorted(names) for title, names in found.items() if names}
 
     def common_sections(self, *, has_stock_rules: bool) -> list[XmlElement]:
         """Return the sections about alerts, archives, rules and responses. They hold for all nodes."""

@@ -25,12 +25,13 @@ from garrison.wire.client_keys import decode_key_file
 class FormerManager:
     """The data of a manager's home that another node can import.
 
-    `left` lists shared files that cannot be imported, with the reason.
+    `left` lists shared files that cannot be imported, with the reason. `taken` has the paths that were read.
     """
 
     takeover: Takeover
     files: Mapping[str, bytes]
     left: tuple[str, ...]
+    taken: frozenset[str]
     has_stock_rules: bool
     config: FormerConfig
 
@@ -55,7 +56,8 @@ def read_former_manager(source: Path, *, with_ruleset: bool = True) -> FormerMan
     keys = keys_text(keys_path.read_bytes()) if keys_path.is_file() else ""
     return FormerManager(
         takeover=Takeover(keys=keys, groups=groups_of_home(source, keys)),
-        files={**stock, **files},
+        files={**{shared: (source / path).read_bytes() for shared, path in stock.items()}, **files},
+        taken=frozenset({*files, *stock.values(), "etc/ossec.conf", "etc/client.keys", "queue/agent-groups"}),
         left=tuple(left),
         has_stock_rules=bool(stock),
         config=config,
@@ -67,8 +69,8 @@ def _read_config(path: Path) -> FormerConfig:
     return FormerConfig(tuple(section for root in roots for section in root.children))
 
 
-def _stock_ruleset(source: Path, excluded: Container[str], own: Container[str]) -> dict[str, bytes]:
-    """Return the files of `ruleset/` as shared files, without our own starter ruleset, which every node has.
+def _stock_ruleset(source: Path, excluded: Container[str], own: Container[str]) -> dict[str, str]:
+    """Return the paths in `ruleset/` by their shared paths, without our own starter ruleset, which every node has.
 
     Files with an `excluded` path stay behind. A file with the name of an `own` one gets a name that is loaded before it.
     """
@@ -83,7 +85,7 @@ def _stock_ruleset(source: Path, excluded: Container[str], own: Container[str]) 
                     continue
             is_wanted = path.name not in ours and path.relative_to(source).as_posix() not in excluded
             if is_wanted and path.is_file() and kind_of(shared) is not None:
-                found[shared] = path.read_bytes()
+                found[shared] = path.relative_to(source).as_posix()
     return found
 
 

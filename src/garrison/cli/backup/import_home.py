@@ -9,6 +9,7 @@ from garrison.analysis.compile import compile_program
 from garrison.analysis.load import load_ruleset
 from garrison.cli.backup.former_config import FormerConfig, sections_text
 from garrison.cli.backup.former_manager import FormerManager, read_former_manager
+from garrison.cli.backup.leftovers import leftovers
 from garrison.cli.backup.restore import print_report
 from garrison.cli.backup.take_over import take_over
 from garrison.cli.terminal.output import print_error
@@ -17,19 +18,10 @@ from garrison.config.home import Home
 from garrison.config.load import load_manager, load_text
 from garrison.config.parse import parse_manager
 from garrison.ground.errors import ConfigError, Refused, RuleError, StoreError
+from garrison.ground.log import printable
 
 MAX_SHOWN = 20
 """Half hides more of the faulty rules; twice pushes the summary off the screen."""
-
-NOT_TAKEN = (
-    ("queue/fim", "file integrity databases: agents send their data again"),
-    ("queue/rids", "message counters: they start again"),
-    ("logs/alerts", "alerts: they stay in their folder"),
-    ("etc/sslmanager.cert", "the enrollment certificate: copy it with its key if agents verify it"),
-    ("api/configuration", "users and settings of the API"),
-    ("integrations", "integration scripts"),
-    ("active-response/bin", "scripts of active responses on the manager itself"),
-)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -60,7 +52,7 @@ def run(options: argparse.Namespace) -> int:
         return 1
     done.left += former.left
     status = print_report(done, is_tried=options.dry_run)
-    print_not_imported(source, former, options.without_ruleset)
+    print_not_imported(source, former, options.without_ruleset, has_ports=False)
     if sections := sections_text(former.config.common_sections(has_stock_rules=former.has_stock_rules)):
         print(
             "The rules also need these sections of its ossec.conf. Write them to a file and push it to all nodes with "
@@ -69,13 +61,14 @@ def run(options: argparse.Namespace) -> int:
     return status
 
 
-def print_not_imported(source: Path, former: FormerManager, is_without_ruleset: bool) -> None:
+def print_not_imported(
+    source: Path, former: FormerManager, is_without_ruleset: bool, *, has_ports: bool = True
+) -> None:
     """Print the data that was not imported, and the alerts that will be missing because of it."""
-    for path, why in NOT_TAKEN:
-        if (source / path).exists():
-            print(f"not imported: {path}: {why}")
-    if others := former.config.other_sections():
-        print(f"not imported, or only in part: these sections of etc/ossec.conf: {', '.join(others)}")
+    for why, paths in leftovers(source, former.taken).items():
+        print(f"not imported: {printable(', '.join(paths), None)}: {why}")
+    for section, names in former.config.other_options(has_ports=has_ports).items():
+        print(f"not imported: <{section}> of etc/ossec.conf: {', '.join(names)}")
     if not former.has_stock_rules:
         why = "--without-ruleset" if is_without_ruleset else f"{source}/ruleset has none"
         print(

@@ -19,6 +19,7 @@ from garrison.cli.cluster import rotate_key as cluster_rotate_key
 from garrison.cli.cluster import status as cluster_status
 from garrison.cli.cluster import step_down as cluster_step_down
 from garrison.cli.cluster import terms as cluster_terms
+from garrison.cli.cluster import upgrade as cluster_upgrade
 from garrison.cli.subcommand import Subcommand, add_subcommands
 
 SUBCOMMANDS = {
@@ -86,6 +87,11 @@ SUBCOMMANDS = {
         "move agents from nodes with more load to nodes with less",
         cluster_rebalance.add_arguments,
         cluster_rebalance.run,
+    ),
+    "upgrade": Subcommand(
+        "check whether the nodes can be upgraded one by one now, and in which order",
+        cluster_upgrade.add_arguments,
+        cluster_upgrade.run,
     ),
     "recover": Subcommand(
         "restore agents and shared files after the cluster engine lost its data",

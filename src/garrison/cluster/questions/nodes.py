@@ -78,6 +78,8 @@ class OwnStatus(Struct, kw_only=True, frozen=True):
     forgotten: Mapping[str, int]
     processes: Sequence[ProcessStatus]
     outputs: Sequence[OutputStatus] = ()
+    refusal: str = ""
+    """The reason why the node cannot join its cluster, with the remedy."""
     lost: int
 
 

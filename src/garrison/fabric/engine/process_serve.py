@@ -60,6 +60,9 @@ _LOOK_INTERVAL_S = 0.5
 _MAX_LOG_BYTES = 256 << 10
 """Part of a log that is read at once. Halved: a flood hides more events. Doubled: more work during a flood."""
 
+FOREIGN_FOR_S = 5.0
+"""Members retry each second. Halved: the report flickers on a busy host. Doubled: it outlasts the correction."""
+
 
 class EngineState(Enum):
     """The state of the engine process."""
@@ -133,6 +136,7 @@ class Engine:
         self._state = EngineState.STOPPED
         self._why = ""
         self._issued: tuple[RestrictedNode, ...] = ()
+        self._foreign_at: dict[str, float] = {}
         self._log_limit = RateLimit(burst=3, per_s=1 / 60)
         self._renew_at: float | None = None
         self._quit = Stop()
@@ -307,6 +311,18 @@ class Engine:
             if (event := read_line(line)) is not None:
                 self._handle_event(event)
 
+    def foreign_members(self) -> list[str]:
+        """Return the members that have just shown the certificate of another cluster."""
+        since = self._clock.monotonic() - FOREIGN_FOR_S
+        return sorted(member for member, at in self._foreign_at.items() if at > since)
+
+    def _member_at(self, address: str) -> str:
+        """The log has addresses only. Where members have host names, any peer may be one of them."""
+        members = self._settings.members
+        if address in members:
+            return address
+        return "a peer" if any(":" not in each and each.strip("0123456789.") for each in members) else ""
+
     def _handle_event(self, event: LogEvent) -> None:
         if event.kind is EngineEvent.READY:
             self._become(EngineState.READY)
@@ -314,6 +330,8 @@ class Engine:
         if event.kind is EngineEvent.FAILED:
             self._become(EngineState.FAILED, printable(event.detail, 300))
             return
+        if event.kind is EngineEvent.FOREIGN_KEY and (member := self._member_at(event.peer)):
+            self._foreign_at[member] = self._clock.monotonic()
         if not self._log_limit.allows(f"{event.kind.name} {event.peer}", self._clock.monotonic()):
             return
         peer = f" ({event.peer})" if event.peer else ""

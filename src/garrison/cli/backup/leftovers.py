@@ -1,0 +1,60 @@
+"""Names every file of a former manager's home that the import did not take."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Iterator
+from pathlib import Path, PurePath
+
+_PROGRAMS = "programs of the former manager: not needed"
+_STATE = "working files of the former manager: not needed"
+_STOCK = "stock files that are excluded, or that Garrison has itself"
+_CERTIFICATE = "the enrollment certificate: copy it with its key if agents verify it"
+REASONS = {
+    **dict.fromkeys("bin lib framework wodles api/scripts".split(), _PROGRAMS),
+    **dict.fromkeys("queue var tmp stats".split(), _STATE),
+    **dict.fromkeys(("ruleset/rules", "ruleset/decoders"), _STOCK),
+    **dict.fromkeys(("etc/sslmanager.cert", "etc/sslmanager.key"), _CERTIFICATE),
+    "active-response/bin": "scripts of active responses on the manager itself: copy your own to each node",
+    "agentless": "checks of hosts without an agent: Garrison does not run them",
+    "api/configuration": "users, roles and settings of the API: create them again",
+    "etc/internal_options.conf": "stock defaults: not needed",
+    "etc/local_internal_options.conf": "your internal options: copy the lines that you still need",
+    "integrations": "integration scripts: copy your own to each node",
+    "logs": "logs of the former manager: they stay in their folder",
+    "logs/alerts": "alerts: add them to the history with garrison history import",
+    "logs/archives": "archived events: they stay in their folder",
+    "queue/db": "inventory, file integrity, assessments and registration dates: only the groups are read",
+    "queue/fim": "file integrity of the manager's own host: install an agent there",
+    "queue/fts": "first-time-seen lists: such rules fire once more",
+    "queue/rids": "message counters: they start again",
+    "ruleset/sca": "assessment policies of the manager's own host: install an agent there",
+}
+"""Path -> its content and what to do. A reason also holds for the files below the path."""
+UNKNOWN = "unknown to Garrison: keep it if it is yours"
+
+
+def leftovers(source: Path, taken: Collection[str]) -> dict[str, list[str]]:
+    """Return the paths beside `taken` by their reason. A folder stands for all its files."""
+    mixed = {str(folder) for path in (*taken, *REASONS) for folder in PurePath(path).parents}
+
+    def walk(folder: PurePath, inherited: str) -> Iterator[tuple[str, str]]:
+        for name in sorted(os.listdir(source / folder)):
+            path, place = str(folder / name), source / folder / name
+            reason = REASONS.get(path, inherited)
+            if path in taken:
+                continue
+            if not os.access(place, os.R_OK):
+                yield path, "it cannot be read: a broken link, or the import needs root"
+            elif not place.is_dir():
+                is_generated = name in ("merged.mg", "ar.conf") or name.endswith(".cdb")
+                yield path, "generated files: not needed" if is_generated else reason
+            elif path in mixed:
+                yield from walk(folder / name, reason)
+            elif path in REASONS or any(place.iterdir()):
+                yield path, reason
+
+    found: dict[str, list[str]] = {}
+    for path, reason in walk(PurePath(), UNKNOWN):
+        found.setdefault(reason, []).append(path)
+    return found

@@ -1,0 +1,1 @@
+"""`garrison diagnose`: an archive for a bug report, without secrets."""

@@ -1,0 +1,124 @@
+"""Removes secrets from configurations and logs. Pure.
+
+A configuration keeps only values that are known to be harmless, so a new or misspelled option is hidden. Logs are free
+text: they lose the values that a configuration hides, the contents of secret files, and all that looks like a secret.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable
+from dataclasses import replace
+from html import unescape
+from typing import Any
+from urllib.parse import quote
+
+from garrison.config.outputs.options import MIN_TOKEN_CHARS, secrets_of
+from garrison.config.settings import is_secret
+from garrison.config.xml import XmlElement
+from garrison.config.xml_json import MASK
+
+PLAIN_OPTIONS = frozenset(
+    """address agent_name alert_format allowed-ips bind_addr ciphers config-profile connection crypto_method
+    decoder_dir decoder_exclude decoder_include denied-ips directories executable format group groups host ignore
+    index list local_ip location log_format manager_address name node node_name node_type os profile protocol queue_size
+    rule_dir rule_exclude rule_id rule_include rules_group rules_id server smtp_server ssl_manager_cert
+    ssl_manager_key topic trusted_proxies type white_list""".split()
+)
+"""Options whose values are names, addresses or paths."""
+
+_SECRET_WORD = "pass|pasw|pwd|secret|token|key|credential"
+_SWITCH = re.compile(r"yes|no|True|False|None|")
+_QUANTITY = re.compile(r"[0-9]{1,7}(?:\.[0-9])? ?(?:[smhdw%]|[KMGT]i?B?)?")
+_LEAF = re.compile(
+    r"<([\w.-]{1,80})(?:\s[^<>]{0,400})?>\s*(?:<!\[CDATA\[(.{0,4096}?)\]\]>|([^<]*))", re.DOTALL
+)
+_LONG_WORD = r"[A-Za-z0-9+]{32,}={0,2}"
+_SHAPES = (
+    r"(?s)-----BEGIN [A-Z ]*PRIVATE KEY.*?(?:-----END [A-Z ]*-----|\Z)",
+    r"\beyJ[\w.-]{16,}|\bscrypt\$\S+",
+    r"(?i)\b(?:Bearer|Basic) ([\w.+/=-]{8,})",
+    r"://([^\s/]*)@",
+    r"://[^\s/?]*[/?](\S+)",
+    rf"""(?i)(?:{_SECRET_WORD})\w{{0,8}}(?:["']? ?=|["']:) ?("[^"\n]*"|'[^'\n]*'|\S+)""",
+    r"(?i)(?:OSSEC PASS|password|token|secret): (\S+)",
+    _LONG_WORD,
+)
+"""The secret is the group of a pattern, or its whole match."""
+
+
+def _sounds_secret(name: str) -> bool:
+    return is_secret(name) or re.search(_SECRET_WORD, name.lower()) is not None
+
+
+def _is_plain(name: str, value: str) -> bool:
+    if name in PLAIN_OPTIONS or _SWITCH.fullmatch(value):
+        return True
+    return not _sounds_secret(name) and _QUANTITY.fullmatch(value) is not None
+
+
+def hidden_values(xml_text: str) -> set[str]:
+    """Return the values to remove from logs. The text may be broken XML, and its comments count too."""
+    found: set[str] = set()
+    for name, quoted, bare in _LEAF.findall(xml_text):
+        text = (quoted or bare).strip()
+        for value in () if _is_plain(name, text) else (text, unescape(text)):
+            if _sounds_secret(name):
+                found |= secrets_of([XmlElement("secret", 0, text=value)])
+            elif len(value) >= MIN_TOKEN_CHARS:
+                found.add(value)
+    return found
+
+
+class Redactor:
+    """Returns texts and documents without the given secrets, and without anything of a secret's shape."""
+
+    def __init__(self, secrets: Iterable[str]) -> None:
+        forms = {
+            form
+            for secret in secrets
+            if secret
+            and not re.fullmatch(_LONG_WORD, secret)  # the shape covers the keys of all agents at once
+            for form in (secret, quote(secret, safe=""), json.dumps(secret)[1:-1], repr(secret)[1:-1])
+        }
+        known = "|".join(map(re.escape, sorted(forms, key=len, reverse=True))) or "(?!)"
+        self._patterns = [re.compile(pattern) for pattern in (known, *_SHAPES)]
+
+    def text(self, text: str) -> str:
+        """Return free text. All patterns see the original, so that one mask cannot hide a secret from another."""
+        spans = sorted(
+            found.span(found.re.groups) for pattern in self._patterns for found in pattern.finditer(text)
+        )
+        pieces, end = [], 0
+        for start, stop in spans:
+            if start >= end:
+                pieces += [text[end:start], MASK]
+            end = max(end, stop)
+        return "".join([*pieces, text[end:]])
+
+    def values(self, values: Any) -> Any:
+        """Return JSON values whose texts are free text."""
+        if isinstance(values, dict):
+            return {self.text(name): self.values(each) for name, each in values.items()}
+        if isinstance(values, list):
+            return [self.values(each) for each in values]
+        return self.text(values) if isinstance(values, str) else values
+
+    def setting(self, name: str, value: Any) -> Any:
+        """Return the value of an option, which may hold further options, as far as it is known to be harmless."""
+        if isinstance(value, dict):
+            return {self.text(str(key)): self.setting(str(key), each) for key, each in value.items()}
+        if isinstance(value, list):
+            return [self.setting(name, each) for each in value]
+        return self.values(value) if _is_plain(name, str(value)) else MASK
+
+    def element(self, element: XmlElement) -> XmlElement:
+        """Return a section of a configuration in the same way."""
+        return replace(
+            element,
+            raw="",
+            text=self.setting(element.name, element.text),
+            attributes=self.setting("", element.attributes),
+            children=[self.element(child) for child in element.children],
+        )

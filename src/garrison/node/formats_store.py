@@ -1,0 +1,58 @@
+"""`queue/formats.json`: the versions of the data in a home folder. A node checks them before it opens any other data.
+
+{"release": "0.3.0", "formats": {"registry": 1, "history": 1}}
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+
+from msgspec import Struct
+
+from garrison.config.home import Home
+from garrison.ground import version
+from garrison.ground.errors import PeerError, StoreError
+from garrison.ground.files import write_atomic
+from garrison.ground.questions import decode, encode
+
+log = logging.getLogger(__name__)
+
+
+class HomeFormats(Struct, frozen=True):
+    """The release that last ran in a home, and the versions that it wrote."""
+
+    release: str
+    formats: dict[str, int]
+
+
+def claim_formats(home: Home, ours: Mapping[str, int] = version.DATA_FORMATS) -> None:
+    """Record that this release writes the home's data. `StoreError` when it cannot read some; nothing changes then."""
+    path = home.queue / "formats.json"
+    try:
+        found = decode(path.read_bytes(), HomeFormats)
+    except FileNotFoundError:
+        found = HomeFormats("0.2.0", dict.fromkeys(ours, 1) if home.registry_view.exists() else {})
+    except OSError as error:
+        raise StoreError(str(path), str(error.strerror)) from error
+    except PeerError as error:
+        raise StoreError(str(path), f"{error.reason}; delete it if no newer release ran here") from error
+    for name, number in ours.items():
+        if (written := found.formats.get(name, number)) not in (number - 1, number):
+            remedy = (
+                "install that release again" if written > number else "upgrade one minor release at a time"
+            )
+            raise StoreError(
+                str(path),
+                f"Garrison {found.release} wrote '{name}' in format {written}, "
+                f"and {version.GARRISON} uses format {number}: {remedy}",
+            )
+    claimed = HomeFormats(version.GARRISON, {**found.formats, **ours})
+    if claimed != found or not path.exists():
+        try:
+            write_atomic(path, encode(claimed))
+        except StoreError as error:
+            if any(found.formats.get(name, number) != number for name, number in ours.items()):
+                raise
+            # No version changes, so a full disk need not stop the start.
+            log.warning("The versions of the data are not recorded: %s", error)

@@ -1,0 +1,52 @@
+"""The real promtool evaluates each alert rule on a faulty and on a healthy cluster."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import yaml
+
+from tests.support.dashboard import ALERT_RULES, promtool
+
+ONE, ZERO, RISING = "1x400", "0x400", "0+1x400"
+CASES = {
+    "NodeDown": [("up", ZERO, ONE)],
+    "AllNodesDown": [('up,instance="a"', ZERO, ZERO), ('up,instance="b"', ZERO, ONE)],
+    "NoMaster": [('master,instance="a"', ZERO, ZERO), ('master,instance="b"', ZERO, ONE)],
+    "NoNodeTakesAgents": [("accepting_agents", ZERO, ONE)],
+    "EngineWithoutMajority": [("engine_takes_writes", ZERO, "1x399 0")],
+    "DataNeedsRecovery": [("alarms", ONE, ZERO)],
+    "NodeHasProblems": [("problems", ONE, "0x390 1x10")],
+    "MasterChangesOften": [("lease_changes_total", RISING, "0x390 1x10")],
+    "NodeRestartsOften": [("start_time_seconds", RISING, "0x390 1x10")],
+    "EventsLost": [("lost_total", "0x390 1x10", ONE)],
+    "AlertsAreLate": [("alert_latency_seconds_sum", "0+20x400", RISING), ("alert_latency_seconds_count", RISING, RISING)],
+    "ManyAgentsDisconnected": [('agents,status="disconnected"', ONE, ONE), ('agents,status="active"', ONE, "9x400")],
+    "OutputFails": [("output_up", ZERO, ONE)],
+    "OutputRefusesAlerts": [("output_dead_letters_total", RISING, ONE)],
+    "DiskLow": [("disk_free_bytes", ONE, ONE), ("disk_size_bytes", "20x400", "5x400")],
+    "MemoryLow": [('host_memory_bytes,kind="available"', ONE, ONE), ('host_memory_bytes,kind="total"', "30x400", "9x400")],
+    "VersionsDiffer": [('build_info,version="1"', ONE, "1x100"), ('build_info,version="2"', ONE, ONE)],
+}  # fmt: skip
+"""Rule -> (series, its values by the minute in the faulty cluster, those in the healthy one)."""
+
+
+def test_each_rule_fires_for_its_fault_alone(tmp_path: Path) -> None:
+    assert f"{len(CASES)} rules found" in promtool("check", "rules", str(ALERT_RULES))
+    inputs, checks = [], []
+    for rule, rows in CASES.items():
+        for series, faulty, healthy in rows:
+            name, _, labels = series.partition(",")
+            name = name if name == "up" else f"garrison_{name}"
+            for state, values in (("faulty", faulty), ("healthy", healthy)):
+                inputs.append(
+                    {"series": f'{name}{{job="garrison-{rule}-{state}",{labels}}}', "values": values}
+                )
+        firing = f'ALERTS{{alertname="Garrison{rule}",alertstate="firing",job=~"garrison-{rule}-.*"}}'
+        sample = {"labels": f'{{job="garrison-{rule}-faulty"}}', "value": 1}
+        checks.append({"expr": f"sum by (job) ({firing})", "eval_time": "400m", "exp_samples": [sample]})
+    test = {"interval": "1m", "input_series": inputs, "promql_expr_test": checks}
+    (tmp_path / "test.yml").write_text(
+        yaml.safe_dump({"rule_files": [str(ALERT_RULES)], "evaluation_interval": "5m", "tests": [test]})
+    )
+    assert "SUCCESS" in promtool("test", "rules", str(tmp_path / "test.yml"))
