@@ -40,6 +40,7 @@ test-peers: .venv/.installed
 
 chaos: .venv/.installed
 	@$(PYTHON) -m tests.simulation --runs $(SIMULATIONS)
+	@$(PYTHON) -m tests.hosts.lossy 5000
 	@$(PYTHON) -m tests.chaos
 
 losses: .venv/.installed

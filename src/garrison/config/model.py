@@ -354,6 +354,8 @@ class HistoryConfig:
 
     alerts: RetentionConfig = RetentionConfig(max_age_s=365 * 86400)
     events: RetentionConfig = RetentionConfig(max_age_s=30 * 86400)
+    hosts_max_age_s: int = 90 * 86400
+    """Half forgets former states of hosts earlier; twice needs more disk on every trusted node."""
     keeps_events: bool = True
     max_disk_percent: int = 20
     seal_after_s: int = 3600

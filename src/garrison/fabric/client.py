@@ -66,14 +66,14 @@ class EngineLink(EngineConnection):
 
     async def bucket(self, name: str, *, ttl_s: float | None = None) -> Bucket:
         if (bucket := self._buckets.get(name)) is None:
-            bucket = EngineBucket(self, _checked_name(name), ttl_s, self._replicas)
+            bucket = EngineBucket(self, _checked_name(name), ttl_s, self.replicas)
             await bucket.ready()
             bucket = self._buckets.setdefault(name, bucket)
         return bucket
 
     async def files(self, name: str) -> FileStore:
         if (files := self._stores.get(name)) is None:
-            files = EngineFiles(self, _checked_name(name), self._replicas)
+            files = EngineFiles(self, _checked_name(name), self.replicas)
             await files.ready()
             files = self._stores.setdefault(name, files)
         return files

@@ -98,7 +98,7 @@ class EngineConnection:
         """Sets the members for the next session, and the number of replicas of new tables."""
         self._members = [host_port(member, self._port) for member in members]
         self._own = host_port(own, self._port) if own is not None else None
-        self._replicas = replicas
+        self.replicas = replicas
 
     async def run(self, stop: Stop) -> None:
         """Keeps this node connected until `stop`; `StoreError` when its certificate cannot be read."""

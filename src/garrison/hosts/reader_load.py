@@ -97,6 +97,10 @@ class HostReader:
         self.kept_since: int
         self.moment, self.kept_since = db.execute("SELECT moment, kept_since FROM progress").fetchone()
 
+    def agents(self) -> list[int]:
+        """Return the agents that have reported any state."""
+        return list(json.loads(self.db.execute("SELECT json_group_array(agent) FROM budgets").fetchone()[0]))
+
     def rows(
         self, table: HostTable, agents: Iterable[int] | None = None, as_of: int | None = None, **equal: Cell
     ) -> Iterator[HostRow]:

@@ -22,6 +22,8 @@ from pathlib import Path
 from garrison.hosts.tables import FIM_TABLES, TABLES, ColumnTypes, HostTable
 
 SCHEMA_VERSION = 1
+RESTORED = "restored.db"
+"""A file of this name beside the store replaces the store."""
 SECOND = 1_000_000
 """One second as a difference of moments."""
 END_OF_TIME = (1 << 63) - 1
@@ -34,8 +36,8 @@ _EPOCH = datetime.fromtimestamp(0, UTC)
 _TYPES: dict[type, str] = {str: "TEXT", int: "INTEGER", float: "REAL"}
 
 _COMMON = """
-CREATE TABLE progress (log TEXT, sequence INTEGER, moment INTEGER, kept_since INTEGER);
-INSERT INTO progress VALUES ('', 0, 0, 0);
+CREATE TABLE progress (log TEXT, sequence INTEGER, moment INTEGER, batches INTEGER, kept_since INTEGER);
+INSERT INTO progress VALUES ('', 0, 0, 0, 0);
 CREATE TABLE senders (name TEXT PRIMARY KEY, number INTEGER) WITHOUT ROWID;
 CREATE TABLE row_keys (id INTEGER PRIMARY KEY, text BLOB UNIQUE);
 CREATE TABLE budgets (agent INTEGER PRIMARY KEY, hour INTEGER, rows INTEGER, bytes INTEGER, work INTEGER);
@@ -50,6 +52,11 @@ CREATE INDEX host_tables_changed ON host_tables (name, changed);
 def store_path(root: Path) -> Path:
     """Return the file of the host states in a home folder."""
     return root / "queue/hosts/states.db"
+
+
+def agent_text(agent: int) -> str:
+    """Return an agent's id as the registry writes it."""
+    return f"{agent:03d}"
 
 
 def moment_of(at: datetime) -> int:

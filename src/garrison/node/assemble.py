@@ -48,6 +48,7 @@ from garrison.ground.questions import Via
 from garrison.ground.tasks import Stop
 from garrison.history.copies.serve import HistoryCopies
 from garrison.history.keeper_serve import HistoryKeeper
+from garrison.hosts.replication.serve import HostStates
 from garrison.node import cluster_data, cluster_duties
 from garrison.node.agent_coordinator import AgentCoordinator
 from garrison.node.agent_services import make_agent_server, make_enrollment
@@ -58,6 +59,7 @@ from garrison.node.config_load import ConfigReload, read_ruleset
 from garrison.node.duties import SupervisedParts
 from garrison.node.engine_connection import make_engine, make_link
 from garrison.node.group_faults_collect import GroupFaults
+from garrison.node.host_states import make_host_states
 from garrison.node.jobs import make_jobs
 from garrison.node.parts import LazyPart, build_all
 from garrison.node.status import NodeStatus
@@ -194,6 +196,7 @@ class Node:
         lambda node: node.agents if isinstance(node.agents, AcceptorPool) else None
     )
     responding: LazyPart[ResponseSender] = LazyPart(_make_responding)
+    hosts: LazyPart[HostStates] = LazyPart(make_host_states)
     config_reload: LazyPart[ConfigReload] = LazyPart(lambda node: ConfigReload(node, node.loaded))
     pushed: LazyPart[PushedConfig] = LazyPart(
         lambda node: PushedConfig(node.link, node.home, node.clock, node.config_reload.apply_pushed)
@@ -274,6 +277,7 @@ class Node:
         """Offer the commands of all parts to tools, the API and other nodes."""
         deps = self.command_deps
         self.dispatcher.add(*make_command_sets(self, deps), self.history_copies, self.alert_search)
+        self.dispatcher.add(self.hosts.replica, self.hosts.replica.snapshots)
         self.api: ApiPart | None = make_api(self, deps)
         self.control = ControlServer(
             self.home.control_socket, self.dispatcher.served(Via.SOCKET), self.journal.run

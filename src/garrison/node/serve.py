@@ -139,6 +139,7 @@ async def _run_parts(node: Node, clock: Clock) -> None:
     await _until_known(node, clock)
     await node.backup.take_waiting(node.stop)
     if not node.stop.is_set():
+        stores.append(data.keep(node.hosts.run, "host states"))
         ports += await _start_services(node, services, clock)
         await _until_open(node, clock)
     await node.stop.wait()

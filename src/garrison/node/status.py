@@ -200,6 +200,7 @@ class NodeStatus:
             *node.backup.problems(),
             *node.history.problems,
             *node.history_copies.problems,
+            *node.hosts.problems(),
             *node.group_faults.problems(),
             *node.old_agents.problems(),
         ]

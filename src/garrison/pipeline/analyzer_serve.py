@@ -21,6 +21,8 @@ from garrison.ground.clock import Clock
 from garrison.ground.errors import RuleError, StoreError
 from garrison.ground.log import ProgramAdapter
 from garrison.ground.tasks import Stop, every
+from garrison.hosts.former_load import StoredStates
+from garrison.hosts.schema import store_path
 from garrison.pipeline.ruleset_store import LAST_GOOD, RulesetStore
 
 log = ProgramAdapter(__name__, "wazuh-analysisd")
@@ -45,6 +47,7 @@ class RulesetReloader:
         state = new_state(
             self.program, config.global_.memory_size, first_seen=first_seen, differences=differences
         )
+        state.modules.former = StoredStates(store_path(home.root))
         self.analyzer = self._made(self.program, state)
         self.swap: Callable[[Analyzer], None] = lambda analyzer: None
         log.info("Ruleset loaded: %d rules; the analysis is %s", self.program.rule_count, build_form())

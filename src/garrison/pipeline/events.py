@@ -74,6 +74,8 @@ class EventPipeline:
         """Gets the number of events whose records are all in files."""
         self.count_own: Callable[[int], None] = lambda events: None
         """Gets the number of events from syslog senders and from this node itself."""
+        self.observe: Callable[[Sequence[Event]], None] = lambda events: None
+        """Sees all events before their analysis."""
         self._slow, self._refused = _Growth(), _Growth()
         self.ask: Callable[[DumpRequest], None] = lambda request: None
         """Asks an agent for the results of its configuration assessment."""
@@ -173,6 +175,7 @@ class EventPipeline:
         """
         self.received += len(arrivals)
         arrivals = [each for each in arrivals if not each.id or self.recent.is_new(each.id)]
+        self.observe(arrivals)
         analyzer = self._analyzer
         decoded = self._each(analyzer.decode, arrivals, decoding_order(arrivals))
         verdicts = self._each(analyzer.apply_rules, decoded, range(len(decoded)))

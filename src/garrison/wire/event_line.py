@@ -67,6 +67,12 @@ def internal_location(agent_id: str, name: str, ip: str, location: bytes) -> byt
     return f"[{agent_id}] ({name}) {ip}->".encode() + location
 
 
+def agent_in(location: bytes) -> str:
+    """The agent's id in an internal location; empty for other senders."""
+    identity = location[1 : location.find(b"] (")]
+    return identity.decode() if location[:1] == b"[" and identity.isdigit() else ""
+
+
 def encode_internal(queue: str, location: bytes, text: bytes) -> bytes:
     """The event as a datagram inside of a manager, with its whole location escaped."""
     return queue.encode("latin-1") + b":" + escape_location(location) + b":" + text

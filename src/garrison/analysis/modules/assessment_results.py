@@ -16,7 +16,7 @@ from __future__ import annotations
 import hashlib
 from collections import OrderedDict, deque
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from garrison.analysis.memory import FirstSeenLines
 
@@ -32,6 +32,8 @@ MAX_QUICK_REQUESTS = 3
 """Dumps without the agent's hash before a pause. Halved: a lost line delays results; doubled: more useless dumps."""
 RETRY_S, MAX_RETRY_S = 600.0, 6 * 3600.0
 """Pause between requests. Halved: slow agents send 400 kB twice; doubled: alerts are missing for longer."""
+RECALL_AFTER_S = 1.0
+"""After this silence the agent may have been at another node. Halved: more queries; doubled: a short visit is missed."""
 
 NOT_APPLICABLE = "not applicable"
 
@@ -55,6 +57,7 @@ class AssessedPolicy:
     """True while results arrive that were already known before a restart."""
     requests: int = 0
     next_request_at: float = 0.0
+    heard_at: float = 0.0
 
     def digest(self) -> str:
         """Return the hash that the agent computes over the same results."""
@@ -62,6 +65,18 @@ class AssessedPolicy:
         texts = (self.results[check][0] for check in checks)
         shown = ":".join("" if text == NOT_APPLICABLE else text for text in texts)
         return hashlib.sha256(shown.encode("utf-8", "surrogateescape")).hexdigest()
+
+
+class FormerStates(Protocol):
+    """The reports of agents at all nodes. Times are Unix seconds."""
+
+    def policy(self, agent: bytes, policy_id: str, after: float, at: float) -> AssessedPolicy:
+        """Return the results and hashes that were valid just before `at`, and that changed after `after`."""
+        ...
+
+    def has_finding(self, agent: bytes, text: bytes, at: float) -> bool:
+        """Return True when the agent reported this text of rootcheck before `at`."""
+        ...
 
 
 class Results:
@@ -79,6 +94,19 @@ class Results:
         requests = list(self._requests)
         self._requests.clear()
         return requests
+
+    def recall(self, former: FormerStates, agent: bytes, policy_id: str, at: float) -> None:
+        """Take over the results that the agent sent to other nodes, or before a restart."""
+        policy = self._policy(agent, policy_id)
+        heard_at, policy.heard_at = policy.heard_at, at
+        if at - heard_at <= RECALL_AFTER_S:
+            return
+        found = former.policy(agent, policy_id, heard_at, at)
+        if found.hash:
+            policy.hash, policy.file_hash = found.hash[:MAX_TEXT_BYTES], found.file_hash[:MAX_TEXT_BYTES]
+        for check, (result, scan) in found.results.items():
+            self.check(agent, policy_id, check, result, scan)
+        self._forget()
 
     def check(
         self, agent: bytes, policy_id: str, check: str, result: str, scan: str

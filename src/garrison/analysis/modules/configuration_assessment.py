@@ -15,7 +15,7 @@ from typing import Any
 from garrison.analysis.decoders import cjson
 from garrison.analysis.decoders.fields import add_named
 from garrison.analysis.event import DecoderInfo, Event
-from garrison.analysis.modules.assessment_results import NOT_APPLICABLE, Results
+from garrison.analysis.modules.assessment_results import NOT_APPLICABLE, FormerStates, Results
 from garrison.analysis.modules.module_json import NoEvent, member, members, read_object, text, texts
 
 MAX_POLICIES = 1_000
@@ -28,13 +28,15 @@ _SUMMARY_NEEDS = (
 ).split()
 
 
-def decode(event: Event, results: Results) -> None:
+def decode(event: Event, results: Results, former: FormerStates | None = None) -> None:
     """Fill the event. Raises `NoEvent` if the message is none."""
     message = read_object(event)
     kind = text(member(message, "type"))
     decoder = _DECODERS.get(kind, _unknown)
     event.decoder = DecoderInfo(name=b"sca")
     event.category = "ossec"
+    if former is not None and (policy_id := text(member(message, "policy_id"))):
+        results.recall(former, event.agent_id, policy_id, event.at)
     decoder(event, message, results)
 
 

@@ -22,7 +22,7 @@ from garrison.analysis.modules import (
     rootcheck,
     windows_event,
 )
-from garrison.analysis.modules.assessment_results import Results
+from garrison.analysis.modules.assessment_results import FormerStates, Results
 from garrison.analysis.modules.module_json import NoEvent, member, read_object
 from garrison.analysis.program import DecoderNode
 from garrison.ground.log import printable
@@ -63,6 +63,7 @@ class ModuleMemory:
 
     results: Results = field(default_factory=Results)
     rootcheck: KnownTexts = field(default_factory=KnownTexts)
+    former: FormerStates | None = None
     refused: int = 0
     refusal: str = ""
 
@@ -82,6 +83,8 @@ Decode = Callable[[Event, ModuleMemory], None]
 
 def _rootcheck(event: Event, memory: ModuleMemory) -> None:
     event.is_first_seen = memory.rootcheck.is_new(event.agent_id, event.log)
+    if event.is_first_seen and memory.former is not None:
+        event.is_first_seen = not memory.former.has_finding(event.agent_id, event.log, event.at)
     rootcheck.decode(event)
 
 
@@ -100,5 +103,5 @@ DECODERS: Mapping[str, Decode] = {
     "d": lambda event, memory: inventory.decode(event),
     "e": _ciscat,
     "f": lambda event, memory: windows_event.decode(event),
-    "p": lambda event, memory: configuration_assessment.decode(event, memory.results),
+    "p": lambda event, memory: configuration_assessment.decode(event, memory.results, memory.former),
 }

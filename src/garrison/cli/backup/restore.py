@@ -7,9 +7,11 @@ import sys
 from pathlib import Path
 
 from garrison.cli.backup.archive_store import GROUPS, KEYS, PUSHED, read_archive
+from garrison.cli.backup.hosts_store import restore_hosts
 from garrison.cli.backup.take_over import TakeoverReport, take_over
 from garrison.cluster.control.client import NotRunning, add_home_option, find_home
 from garrison.ground.errors import Refused, StoreError
+from garrison.hosts.schema import store_path
 from garrison.registry.takeover_store import Takeover, decode_groups, keys_text
 from garrison.shared.manifest import kind_of
 
@@ -32,11 +34,18 @@ def run(options: argparse.Namespace) -> int:
             path: data for path, data in archive.parts.items() if path != KEYS and kind_of(path) is not None
         }
         takeover = Takeover(keys=keys_text(archive.parts.get(KEYS, b"")), groups=groups)
-        done = take_over(find_home(options.home), takeover, files, is_tried=options.dry_run)
+        root = find_home(options.home)
+        has_states = store_path(root).exists()  # asked first, because restored agents connect at once
+        done = take_over(root, takeover, files, is_tried=options.dry_run)
+        hosts = restore_hosts(
+            root, Path(options.file), has_states or bool(done.left), is_tried=options.dry_run
+        )
     except (StoreError, NotRunning, Refused) as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return 1
     print(f"Backup of cluster '{archive.cluster}', made {archive.made_at} on {archive.node}")
+    if hosts:
+        print(hosts)
     if PUSHED in archive.parts:
         print(
             f"The backup also contains the pushed configuration: tar xf {options.file} {PUSHED}, then "

@@ -1,4 +1,4 @@
-"""`garrison backup FILE`: saves agents, groups and all shared files in one file."""
+"""`garrison backup FILE`: saves agents, groups and all shared files in FILE, and the host states in FILE.hosts."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from garrison.cli.backup.archive_store import GROUPS, HISTORY, KEYS, write_archive
+from garrison.cli.backup.hosts_store import save_hosts
 from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home
 from garrison.cluster.questions.configuration import ListConfigVersions
 from garrison.cluster.questions.failover import ListTerms
@@ -47,12 +48,15 @@ def run(options: argparse.Namespace) -> int:
         registry = ask(root, ExportRegistry(), timeout_s=120.0)
         parts = {**_parts(root, registry), **_history(root)}
         write_archive(path, registry.cluster, registry.node, parts)
+        hosts = save_hosts(root, path)
     except (StoreError, Refused, NotRunning) as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return 1
     agents = sum(" !" not in line for line in registry.client_keys.splitlines())
     files = sum(name.startswith("etc/") for name in parts) - 1
     print(f"{path}: {agents} agents, {files} shared files of cluster '{registry.cluster}'")
+    if hosts:
+        print(f"{hosts}: the states of all hosts, with their history")
     return 0
 
 

@@ -22,6 +22,7 @@ def read_history(sections: list[Section]) -> HistoryConfig:
             keeps_events=events.flag("enabled", config.keeps_events) if events else config.keeps_events,
             alerts=_retention(section.only("alerts"), config.alerts),
             events=_retention(events, config.events),
+            hosts_max_age_s=_hosts_age_s(section.only("hosts"), config.hosts_max_age_s),
             max_disk_percent=section.number("max_disk_percent", config.max_disk_percent, 1, 100),
             seal_after_s=section.interval("seal_after", config.seal_after_s, 1),
             copy_from=config.copy_from + section.texts("copy_from"),
@@ -29,6 +30,14 @@ def read_history(sections: list[Section]) -> HistoryConfig:
         )
         section.finish()
     return config
+
+
+def _hosts_age_s(section: Section | None, former_s: int) -> int:
+    if section is None:
+        return former_s
+    age_s = section.interval("max_age", former_s, MIN_AGE_S)
+    section.finish()
+    return age_s
 
 
 def _retention(section: Section | None, former: RetentionConfig) -> RetentionConfig:

@@ -206,6 +206,13 @@ class RelayCall(Question[RelayedAnswer], frozen=True):
     within_s: Annotated[float, Meta(gt=0, le=MAX_CALL_S)]
 
 
+@row("host_states", Via.GATEWAY)
+class PassHostStates(Question[Acknowledged], frozen=True):
+    """Pass on the messages of the node's agents about their hosts; see `garrison.hosts.writing.batch`."""
+
+    batch: bytes
+
+
 class GatewayFailure(Struct, frozen=True):
     """`error` is `refused`, or the name of a `FabricError`; other answers have none."""
 

@@ -1,7 +1,9 @@
 """The rights of a restricted node: one table, and everything else is refused. Pure.
 
-Such a node reads the registry and the shared files, keeps its own presence, reports the status of its own agents, and
-answers calls. It may send a few commands to other nodes. It cannot enroll agents by itself, change files or groups,
+Such a node reads the registry and the shared files, keeps its own presence, reports the status and the host states of
+its own agents, and answers calls.
+
+It may send a few commands to other nodes. It cannot enroll agents by itself, change files or groups,
 command agents of other nodes, or hold the lease.
 
 Source: docs/decisions/013-issued-identities.md; docs/security.md T1, T9.

@@ -69,6 +69,7 @@ class Gateway:
         self._log_limit = RateLimit(burst=3, per_s=1 / 60)
         self.refused = 0
         """Requests beyond a node's rights, and invalid requests."""
+        self.take_host_states: Callable[[str, bytes], Awaitable[None]] | None = None
         self._handlers: dict[type[Question[Any]], Callable[[str, Any], Awaitable[Any]]] = {
             messages.GetEntry: self._get,
             messages.GetPage: self._page,
@@ -78,6 +79,7 @@ class Gateway:
             messages.GetChunk: self._file,
             messages.PublishData: self._publish,
             messages.RelayCall: self._call,
+            messages.PassHostStates: self._host_states,
         }
         self.served = {TABLE[kind].name: kind for kind in self._handlers}
 
@@ -239,6 +241,12 @@ class Gateway:
         if not rights.may_publish(node, subject, data):
             raise self._forbid(node, f"publishing on {printable(subject, 64)}")
         await self._link.publish(subject, data)
+        return Acknowledged()
+
+    async def _host_states(self, node: str, asked: messages.PassHostStates) -> Acknowledged:
+        if self.take_host_states is None:
+            raise Refused("This node keeps no host states")
+        await self.take_host_states(node, asked.batch)
         return Acknowledged()
 
     async def _call(self, node: str, asked: messages.RelayCall) -> messages.RelayedAnswer:

@@ -33,9 +33,9 @@ class HostBatch(Struct, frozen=True, omit_defaults=True):
     deletes the history before `kept_since`.
     """
 
-    sender: str
-    number: Count
-    moment: Annotated[int, Meta(ge=0, le=1 << 57)]
+    sender: str = ""
+    number: Count = 0
+    moment: Annotated[int, Meta(ge=0, le=1 << 57)] = 0
     messages: list[AgentMessage] = []
     cleared: list[tuple[Count, str]] = []
     erased: list[Count] = []
@@ -44,20 +44,28 @@ class HostBatch(Struct, frozen=True, omit_defaults=True):
 
 
 class BatchOutcome(Struct):
-    """The work that a batch leaves for its sender, each with an agent: control messages, policies whose results are
-    missing, and the reasons for refused messages."""
+    """The work that a batch leaves for its sender.
 
+    Each item begins with an agent: control messages, policies with True for complete results, and reasons for refusals.
+    """
+
+    sender: str
+    moment: int
     answers: list[tuple[int, bytes]] = []
-    dumps: list[tuple[int, str]] = []
+    policies: list[tuple[int, str, bool]] = []
     faults: dict[int, str] = {}
 
 
 class LogPosition(Struct, frozen=True):
-    """A store has applied the log with the id `log` up to `sequence`, whose last message has `moment`."""
+    """A store has applied the log with the id `log` up to `sequence`, whose last message has `moment`.
+
+    `batches` counts the applied entries of all logs.
+    """
 
     log: str = ""
     sequence: Count = 0
     moment: Count = 0
+    batches: Count = 0
 
 
 _decode = msgspec.msgpack.Decoder(HostBatch).decode

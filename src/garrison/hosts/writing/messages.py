@@ -35,6 +35,8 @@ from garrison.hosts.writing.reports import (
 MAX_ADDRESSES = 256
 """Addresses of one interface in a message of 4.1. Halved: a large server lacks some. Doubled: more work in one
 message."""
+MAX_POLICY_ID = 128
+"""Halved: policies with long ids are refused. Doubled: pending requests take more memory."""
 
 COMPONENTS = {f"syscollector_{table.name}": table for table in tables.INVENTORY_TABLES} | {
     "fim_file": tables.FILES,
@@ -205,8 +207,8 @@ def _assessment(kind: str, message: Members) -> list[HostReport]:
             TableSweep(tables.SCA_CHECKS, lambda key, _: key.rpartition(b"/")[0] in kept),
         ]
     policy, scan = text_in(message, "policy_id"), text_in(message, "id" if kind == "check" else "scan_id")
-    if not policy.isprintable():
-        raise PeerError("'policy_id' is not printable")
+    if not policy.isprintable() or len(policy) > MAX_POLICY_ID:
+        raise PeerError("'policy_id' is too long or not printable")
     if kind == "check":
         check = object_in(message, "check")
         if type(check.get("id")) is not int:

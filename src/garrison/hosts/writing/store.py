@@ -45,13 +45,15 @@ class HostWriter:
 
     def __init__(self, db: sqlite3.Connection) -> None:
         self._db = db
-        self.position = LogPosition(*db.execute("SELECT log, sequence, moment FROM progress").fetchone())
+        self.position = LogPosition(
+            *db.execute("SELECT log, sequence, moment, batches FROM progress").fetchone()
+        )
         self._rows = RowStore(db, self.position.moment)
         self._repairs: OrderedDict[tuple[int, HostTable], TableRepair] = OrderedDict()
 
     def apply(self, batch: HostBatch) -> BatchOutcome:
         """Apply a batch, unless it repeats its sender's last one. Readers see it after `commit`."""
-        db, rows, outcome = self._db, self._rows, BatchOutcome()
+        db, rows, outcome = self._db, self._rows, BatchOutcome(batch.sender, batch.moment)
         if not db.in_transaction:
             db.execute("BEGIN IMMEDIATE")
         sent = batch.sender, batch.number
@@ -71,17 +73,27 @@ class HostWriter:
                 outcome.faults.setdefault(
                     agent, f"a message of queue {queue} is ignored, because {error.reason}"
                 )
+            except (
+                ArithmeticError,
+                AttributeError,
+                LookupError,
+                TypeError,
+                ValueError,
+                RecursionError,
+            ) as error:
+                outcome.faults[agent] = (
+                    f"a message met a bug: {error!r}"  # it must not stop the log on all nodes
+                )
         self._carry_out(batch)
         rows.flush()
         return outcome
 
-    def commit(self, log: str, sequence: int) -> None:
-        """Store the applied batches together with the place of the last one in the log."""
-        self._db.execute(
-            "UPDATE progress SET log = ?, sequence = ?, moment = ?", (log, sequence, self._rows.moment)
-        )
+    def commit(self, log: str, sequence: int, batches: int = 1) -> None:
+        """Store the applied batches, together with their number and the place of the last one in the log."""
+        place = log, sequence, self._rows.moment, self.position.batches + batches
+        self._db.execute("UPDATE progress SET log = ?, sequence = ?, moment = ?, batches = ?", place)
         self._db.commit()
-        self.position = LogPosition(log, sequence, self._rows.moment)
+        self.position = LogPosition(*place)
 
     def _carry_out(self, batch: HostBatch) -> None:
         rows = self._rows
@@ -122,8 +134,7 @@ class HostWriter:
                 rows.state(agent, table).scan_start = rows.moment
             case PolicyCheck(policy):
                 budget.take_work(rows.state(agent, SCA_CHECKS).rows + rows.state(agent, SCA_POLICIES).rows)
-                if self._lacks_results(agent, policy):
-                    outcome.dumps.append((agent, policy))
+                outcome.policies.append((agent, policy, not self._lacks_results(agent, policy)))
 
     def _sweep(self, agent: int, sweep: TableSweep) -> None:
         checksums = self._rows.ordered(agent, sweep.table).checksums

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
 from garrison.ground.errors import StoreError
@@ -56,13 +56,40 @@ def _check_version(db: sqlite3.Connection, path: Path) -> None:
 
 
 def copy_store(source: Path, target: Path) -> None:
-    """Replace all of `target` with `source` in one transaction; both may have readers. `StoreError` on failure."""
+    """Write a checked copy of a store, which may be in use. `target` appears complete, or `StoreError` is raised."""
+    partial = target.with_name(target.name + ".part")
     try:
-        with closing(connect_readonly(source)) as db, closing(sqlite3.connect(target)) as copy:
-            _check_version(db, source)
+        partial.unlink(missing_ok=True)
+        partial.touch(0o600)
+        with closing(connect_readonly(source)) as db, closing(sqlite3.connect(partial)) as copy:
             db.backup(copy)
+            copy.execute("PRAGMA journal_mode = DELETE")
+            _check_file(copy, source)
+        partial.replace(target)
+    except (sqlite3.Error, OSError) as error:
+        raise StoreError(str(source), f"it cannot be copied to {target}: {error}") from error
+    finally:
+        with suppress(OSError):
+            partial.unlink()
+
+
+def replace_store(db: sqlite3.Connection, source: Path) -> None:
+    """Replace all contents with those of `source` in one transaction, or raise `StoreError`. Deletes `source`."""
+    try:
+        with closing(connect_readonly(source)) as other:
+            _check_file(other, source)
+            other.backup(db)
     except sqlite3.Error as error:
-        raise StoreError(str(target), f"copying from {source}: {error}") from error
+        raise StoreError(str(source), f"it cannot replace the store: {error}") from error
+    finally:
+        source.unlink(missing_ok=True)
+    db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+
+
+def _check_file(db: sqlite3.Connection, path: Path) -> None:
+    _check_version(db, path)
+    if (verdict := db.execute("PRAGMA quick_check(1)").fetchone()[0]) != "ok":
+        raise StoreError(str(path), f"it is damaged: {verdict}")
 
 
 def prune(db: sqlite3.Connection, step: str, kept_since: int) -> None:

@@ -16,7 +16,7 @@ from collections.abc import Callable, Sequence
 from garrison.alerts.tally import AlertCounts
 from garrison.channel.ports import AgentEvent
 from garrison.ground.clock import Clock
-from garrison.pipeline.event_batch import Event, count_events, event_of
+from garrison.pipeline.event_batch import Event, count_events, decode_events, event_of
 from garrison.pipeline.event_counts_store import HUB, WRITTEN, EventCounts
 from garrison.pipeline.progress import WrittenEvents
 from garrison.registry.model import Agent
@@ -55,6 +55,8 @@ class AnalyzerEvents:
         self._written = WrittenEvents()
         self.figures = NO_FIGURES
         self.is_open = asyncio.Event()
+        self.observe: Callable[[Sequence[Event]], None] = lambda events: None
+        """Sees all events before their analysis."""
 
     # -- the life of an analyzer
 
@@ -156,15 +158,18 @@ class AnalyzerEvents:
 
     def offer(self, batch: Sequence[AgentEvent]) -> bool:
         """See `EventPipeline`."""
-        for event in batch:
-            self._send(event_of(event))
+        events = [event_of(event) for event in batch]
+        self.observe(events)
+        for event in events:
+            self._send(event)
         return self.has_room()
 
     def offer_batch(self, batch: bytes) -> int:
         """See `EventPipeline`. The batch is passed on unchanged."""
-        count = count_events(batch)
+        events = decode_events(batch)
+        self.observe(events)
         self._send(batch)
-        return count
+        return len(events)
 
     def offer_lines(self, sender: str, lines: Sequence[bytes], queue: str = "2") -> bool:
         """See `EventPipeline`."""
@@ -175,6 +180,7 @@ class AnalyzerEvents:
         """See `EventPipeline`."""
         self._own += len(events)
         self._counts.note(HUB, self._own)
+        self.observe(events)
         for event in events:
             self._send(event)
         return self.has_room()

@@ -1,0 +1,87 @@
+"""A replicated log in the cluster engine: numbered entries, of which the oldest are dropped.
+
+    stream  LOG_<name>     subject  log.<name>     description  a random id, new after the engine lost its data
+
+The first entry creates the stream. Readers keep their own position, and read from the stream's leader.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+import nats.js.errors
+from nats.js.api import StorageType, StreamConfig
+
+from garrison.fabric.connection_client import EngineConnection
+from garrison.fabric.link import check_size
+from garrison.fabric.session_client import MESSAGE_ABSENT
+from garrison.fabric.stream_sink import store_messages
+from garrison.ground.entropy import Entropy
+from garrison.ground.errors import EngineAway
+
+MAX_LOG_BYTES, MAX_AGE_S = 512 << 20, 3 * 86400.0
+"""Halved: a node that was down misses entries earlier. Doubled: the members need more disk."""
+
+
+class LogSpan(NamedTuple):
+    """The log `id` has the entries `first` to `last`. The default stands for a log that does not exist."""
+
+    id: str = ""
+    first: int = 1
+    last: int = 0
+
+
+class EngineLog:
+    """One log. All methods raise `FabricError` without the engine."""
+
+    def __init__(self, connection: EngineConnection, name: str, entropy: Entropy) -> None:
+        self._connection = connection
+        self._stream, self._subject = f"LOG_{name}", f"log.{name}"
+        self._entropy = entropy
+        self._is_proven = False
+
+    async def span(self) -> LogSpan:
+        """Return the present entries."""
+        session = self._connection.session()
+        with session.operation(f"reading {self._stream}"):
+            try:
+                info = await session.streams.stream_info(self._stream)
+            except nats.js.errors.NotFoundError:
+                return LogSpan()
+        if info.cluster is not None and info.cluster.replicas and not info.cluster.leader:
+            raise EngineAway(f"{self._stream} has no leader")
+        return LogSpan(info.config.description or "?", max(1, info.state.first_seq), info.state.last_seq)
+
+    async def read(self, sequence: int) -> bytes | None:
+        """Return an entry; None when the log does not have it."""
+        session = self._connection.session()
+        with session.operation(f"reading {self._stream}"):
+            try:
+                return (await session.streams.get_msg(self._stream, sequence)).data or b""
+            except nats.js.errors.NotFoundError as error:
+                if error.err_code != MESSAGE_ABSENT:
+                    raise
+        return None
+
+    async def append(self, entry: bytes) -> int:
+        """Return the sequence of the entry, once a majority has it. After an error it may still be in the log."""
+        check_size(entry)
+        session = self._connection.session()
+        is_proven, self._is_proven = self._is_proven, False
+        with session.operation(f"writing to {self._stream}"):
+            if not is_proven and not (await self.span()).id:
+                await session.streams.add_stream(self._config())  # fails if another node was faster
+            sequence = await store_messages(session, [(self._subject, entry, {})])
+        self._is_proven = True
+        return sequence
+
+    def _config(self) -> StreamConfig:
+        return StreamConfig(
+            name=self._stream,
+            description=self._entropy.bytes(8).hex(),
+            subjects=[self._subject],
+            max_age=MAX_AGE_S,
+            max_bytes=MAX_LOG_BYTES,
+            storage=StorageType.FILE,
+            num_replicas=self._connection.replicas,
+        )

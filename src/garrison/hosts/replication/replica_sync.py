@@ -1,0 +1,186 @@
+"""Keeps this node's file equal to the cluster's log, and copies another node's file when the log does not suffice."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from garrison.fabric.dispatcher import ask_over, gather_answers, handler
+from garrison.fabric.engine.log_store import EngineLog, LogSpan
+from garrison.fabric.link import ClusterLink
+from garrison.ground.clock import Clock
+from garrison.ground.errors import FabricError, Refused, StoreError
+from garrison.ground.log import printable
+from garrison.ground.questions import Question, Via, row
+from garrison.ground.tasks import Stop, Wakeup, first_of, pause, run_all
+from garrison.hosts.replication.positions import better_nodes, continues, next_sequence
+from garrison.hosts.replication.snapshot_serve import HostSnapshots
+from garrison.hosts.replication.writer_client import WriterProcess
+from garrison.hosts.replication.writer_orders import ApplyEntries, OpenStore, WriterOrder
+from garrison.hosts.schema import RESTORED
+from garrison.hosts.writing.batch import BatchOutcome, LogPosition
+
+log = logging.getLogger(__name__)
+
+APPENDED = "hosts.appended"
+"""The subject on which a node announces a new entry."""
+POLL_S = 15.0
+"""Halved: an idle node asks the engine twice as often. Doubled: an entry without announcement waits longer."""
+RETRY_S = 2.0
+"""Halved: a lasting fault costs twice as much. Doubled: the store stays behind for longer after an election."""
+COMPARE_EVERY_S = 300.0
+"""Halved: twice as many calls between all nodes. Doubled: a store that missed entries stays incomplete for longer."""
+MAX_ENTRIES = 16
+"""Entries of one transaction. Halved: a busy store writes the same pages more often. Doubled: answers come later."""
+
+
+@row("hosts_position", Via.CALL)
+class ShowHostPosition(Question[LogPosition], frozen=True):
+    """Return the place of a node's store in the log."""
+
+
+class HostReplica:
+    """This node's copy. `peers` names the other trusted nodes, and `applied` gets the outcome of each batch."""
+
+    def __init__(
+        self,
+        link: ClusterLink,
+        entries: EngineLog,
+        path: Path,
+        clock: Clock,
+        peers: Callable[[], Sequence[str]],
+        applied: Callable[[BatchOutcome], None],
+    ) -> None:
+        self._link = link
+        self._entries = entries
+        self._path = path
+        self._clock = clock
+        self._peers = peers
+        self._applied = applied
+        self._writer = WriterProcess(path)
+        self._compare_at = clock.monotonic() + COMPARE_EVERY_S
+        self._ahead_since: float | None = None
+        self._advanced = asyncio.Event()
+        self._span = LogSpan()
+        self.snapshots = HostSnapshots(link, path, clock)
+        self.wakeup = Wakeup()
+        self.position = LogPosition()
+        self.problem = ""
+
+    @handler
+    async def _position(self, asked: ShowHostPosition) -> LogPosition:
+        return self.position
+
+    async def reach(self, sequence: int, within_s: float) -> bool:
+        """Return True once the entry is applied; False after `within_s`, or when the store has a problem."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(within_s):
+                while not self.problem:
+                    if self.position.log == self._span.id and self.position.sequence >= sequence:
+                        return True
+                    await self._advanced.wait()
+        return False
+
+    async def run(self, stop: Stop) -> None:
+        """Follow the log until `stop`."""
+        try:
+            (await first_of(stop.wait(), self._listen(stop), self._follow(stop))).result()
+        finally:
+            self.snapshots.expire(0)
+            await self._writer.end()
+
+    async def _listen(self, stop: Stop) -> None:
+        async for _ in self._link.subscribe(APPENDED, stop):
+            self.wakeup.set()
+
+    async def _follow(self, stop: Stop) -> None:
+        while not stop.is_set():
+            self.snapshots.expire()
+            try:
+                has_more = await self.step()
+            except FabricError as error:
+                log.debug("The log of host states is not readable: %s", error)
+                await pause(self._clock, RETRY_S, stop)
+            except StoreError as error:
+                problem = f"the host states on this node are not up to date: {printable(str(error), 400)}"
+                is_lasting, self.problem = problem == self.problem, problem
+                if not is_lasting:
+                    log.error("%s", problem)
+                await pause(self._clock, POLL_S if is_lasting else RETRY_S, stop)
+            else:
+                self.problem = ""
+                if not has_more:
+                    await first_of(self.wakeup.wait(stop), self._clock.sleep(POLL_S))
+
+    async def step(self) -> bool:
+        """Apply some entries; return True when there are more. Raises `FabricError` or `StoreError`."""
+        await self._open()
+        span = self._span = await self._entries.span()
+        is_adrift = bool(span.id) and not continues(self.position, span)
+        if is_adrift or self._clock.monotonic() >= self._compare_at:
+            if await self._copy_better_store(span):
+                return True
+            self._compare_at = self._clock.monotonic() + COMPARE_EVERY_S
+        if is_adrift and span.first > 1:
+            log.warning(
+                "No live node has the host states before entry %d: agents send them again.", span.first
+            )
+        first = next_sequence(self.position, span)
+        last = min(span.last, first + MAX_ENTRIES - 1)
+        if self._is_rewound(span) or is_adrift or first <= last:
+            found = await run_all(*map(self._entries.read, range(first, last + 1)), name="hosts.read")
+            if None in found and await self._entries.span() != span:
+                return True  # otherwise the engine has lost the entry for good
+            await self._order(ApplyEntries(span.id, last, [each for each in found if each is not None]))
+        return last < span.last
+
+    async def _open(self) -> None:
+        if (restored := self._path.with_name(RESTORED)).exists():
+            await self._order(OpenStore(str(restored)))
+        elif not self._path.exists():
+            await self._writer.end()
+            self.position = LogPosition()
+        elif not self._writer.is_started:
+            await self._order(OpenStore())
+
+    def _is_rewound(self, span: LogSpan) -> bool:
+        """Return True when the log stays behind the store, because the engine was reset to an older state."""
+        now = self._clock.monotonic()
+        if self.position.log != span.id or self.position.sequence <= span.last:
+            self._ahead_since = None
+        elif self._ahead_since is None:
+            self._ahead_since = now
+        return self._ahead_since is not None and now - self._ahead_since > POLL_S
+
+    async def _copy_better_store(self, span: LogSpan) -> bool:
+        """Return True after the store was replaced; False when no node has a better one."""
+        asked = {node: ask_over(self._link, node, ShowHostPosition()) for node in self._peers()}
+        positions, faults = (await gather_answers(asked)).answers, []
+        if (await self._entries.span()).id != span.id:
+            raise FabricError("the log is new")
+        for node in better_nodes(self.position, positions, span):
+            self.problem = self.problem or f"the host states are being copied from {node}"
+            try:
+                copy = await self.snapshots.fetch(node)
+            except (FabricError, Refused, OSError) as error:
+                faults.append(f"the copy from {node} failed: {error}")
+                continue
+            await self._order(OpenStore(str(copy)))
+            log.info("The host states were copied from %s.", node)
+            return True
+        if faults:
+            raise StoreError(str(self._path), faults[0])
+        return False
+
+    async def _order(self, order: WriterOrder) -> None:
+        reply = await self._writer.ask(order)
+        self.position = reply.position
+        self._advanced.set()
+        self._advanced = asyncio.Event()
+        for warning in reply.warnings:
+            log.warning("Host states: %s", printable(warning, 200))
+        for outcome in reply.outcomes:
+            self._applied(outcome)

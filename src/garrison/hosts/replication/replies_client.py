@@ -1,0 +1,95 @@
+"""Carries out the outcomes of this node's batches: answers to agents, requests for assessments, and log lines."""
+
+from __future__ import annotations
+
+import logging
+from collections import deque
+from collections.abc import Awaitable, Callable
+
+from garrison.ground.clock import Clock
+from garrison.ground.limits.rate import RateLimit, WindowLimit
+from garrison.ground.log import printable
+from garrison.ground.tasks import Stop, Wakeup, run_all
+from garrison.hosts.schema import SECOND, agent_text, moment_of
+from garrison.hosts.writing.batch import BatchOutcome
+from garrison.wire.control import encode_assessment_request
+
+log = logging.getLogger(__name__)
+
+MAX_ANSWER_AGE_S = 3600
+"""Older checks get no answer, because newer ones follow. Halved: more agents wait for their next check after an outage.
+Doubled: agents send the same rows twice."""
+MAX_WAITING_BYTES = 16 << 20
+"""Answers that were not yet sent. Halved: more agents wait for their next check. Doubled: more memory."""
+MAX_AT_ONCE = 16
+"""Halved: answers through other processes take longer. Doubled: a restricted node may refuse some."""
+DUMP_AFTER_S = 360.0
+"""The analysis requests missing results at once, and agents answer within 300 s. Halved: agents send their results
+twice. Doubled: results that only the store has lost are missing for longer."""
+MAX_DUMPS = 100_000
+"""Policies with missing results. Halved: more of them wait for their next scan. Doubled: more memory."""
+_DAY = 86400
+
+
+class HostReplies:
+    """The replies of the node `name`. `send` takes an agent's id and a control message."""
+
+    def __init__(self, name: str, send: Callable[[str, bytes], Awaitable[object]], clock: Clock) -> None:
+        self._name = name
+        self._send = send
+        self._clock = clock
+        self._waiting: deque[tuple[int, bytes]] = deque()
+        self._waiting_bytes = 0
+        self._wakeup = Wakeup()
+        self._dumps: dict[tuple[int, str], float] = {}
+        self._dump_limit = WindowLimit(8, _DAY)
+        self._told = WindowLimit(1, _DAY)
+        self._log_limit = RateLimit(burst=20, per_s=0.1)
+
+    def take(self, outcome: BatchOutcome) -> None:
+        """Take the outcome of any node's batch."""
+        age_s = (moment_of(self._clock.now()) - outcome.moment) / SECOND
+        is_own = outcome.sender == self._name and age_s < MAX_ANSWER_AGE_S
+        for agent, policy, is_complete in outcome.policies:
+            if is_complete:
+                self._dumps.pop((agent, policy), None)
+            elif is_own and len(self._dumps) < MAX_DUMPS:
+                self._dumps.setdefault((agent, policy), self._clock.monotonic() + DUMP_AFTER_S)
+        if is_own:
+            for agent, message in outcome.answers:
+                self._queue(agent, message)
+            for agent, fault in outcome.faults.items():
+                self.report(agent_text(agent), fault)
+
+    def report(self, agent: str, fault: str) -> None:
+        """Log the first fault of an agent in a day."""
+        now = self._clock.monotonic()
+        if not self._told.take(agent, now) and self._log_limit.allows("", now):
+            log.warning("The state of agent %s may be incomplete: %s.", agent, printable(fault, 250))
+
+    def request_results(self) -> None:
+        """Request the results that are still missing after DUMP_AFTER_S."""
+        now = self._clock.monotonic()
+        for agent, policy in [each for each, due in self._dumps.items() if due <= now]:
+            del self._dumps[agent, policy]
+            if ":" not in policy and not self._dump_limit.take(agent_text(agent), now):
+                self._queue(agent, encode_assessment_request(policy, is_first=False))
+
+    def _queue(self, agent: int, message: bytes) -> None:
+        if self._waiting_bytes < MAX_WAITING_BYTES:  # otherwise the agent's next check gets the answer
+            self._waiting.append((agent, message))
+            self._waiting_bytes += len(message)
+            self._wakeup.set()
+
+    async def run(self, stop: Stop) -> None:
+        """Send the answers until `stop`."""
+        while await self._wakeup.wait(stop):
+            await run_all(
+                *(self._drain() for _ in range(min(MAX_AT_ONCE, len(self._waiting)))), name="hosts.answer"
+            )
+
+    async def _drain(self) -> None:
+        while self._waiting:
+            agent, message = self._waiting.popleft()
+            self._waiting_bytes -= len(message)
+            await self._send(agent_text(agent), message)

@@ -1,0 +1,201 @@
+"""The host states as a part of a node.
+
+    agents ─▶ intake ─▶ sender ═▶ the cluster's log ═▶ replica ─▶ writer process ─▶ states.db
+       ▲                                                  │
+       └──────────────────── replies ◀────────────────────┘
+
+A restricted node has only intake and sender. The master also orders the deletion of removed agents and of old history.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from garrison.fabric.client import EngineLink
+from garrison.fabric.engine.log_store import EngineLog
+from garrison.fabric.gateway.client import GatewayLink
+from garrison.fabric.gateway.message import PassHostStates
+from garrison.ground.batches import batched
+from garrison.ground.clock import Clock
+from garrison.ground.entropy import Entropy
+from garrison.ground.errors import FabricError, PeerError, Refused, StoreError
+from garrison.ground.tasks import Stop, Wakeup, first_of
+from garrison.hosts.reader_load import read_hosts
+from garrison.hosts.replication.replica_sync import APPENDED, HostReplica
+from garrison.hosts.replication.replies_client import HostReplies
+from garrison.hosts.replication.sender_client import BatchSender
+from garrison.hosts.schema import SECOND, agent_text, moment_of, store_path
+from garrison.hosts.tables import HostTable
+from garrison.hosts.writing.batch import HostBatch, decode_host_batch
+from garrison.hosts.writing.upkeep_store import PRUNE_STEPS
+
+log = logging.getLogger(__name__)
+
+MAX_LEAD = 200
+"""Entries by which the log may lead this node's store before the sender waits. Halved: a burst loses rows earlier.
+Doubled: answers come later under overload."""
+APPLIED_WITHIN_S = 8.0
+"""Halved: orders fail on a busy node. Doubled: a request to the API times out first."""
+FINISH_WITHIN_S = 1.0
+"""Halved: a restart may lose the last changes. Doubled: a node without an engine ends later."""
+STATUS_WITHIN_S = 1.5
+"""Time for the status of a restricted node's new agent. Halved: its first checks may be lost. Doubled: the messages of
+an agent that has moved delay the others for longer."""
+ROUND_S, UPKEEP_EVERY_S = 60.0, 3600.0
+"""Halved: twice the work on an idle node. Doubled: missing results and missed removals wait longer."""
+MAX_ORDERED = 100
+"""Agents in one order. Halved: more entries in the log. Doubled: a mass removal delays answers for longer."""
+_DAY = 86400
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HostDependencies:
+    """The other parts of the node. Agents are named by their ids."""
+
+    link: EngineLink
+    clock: Clock
+    entropy: Entropy
+    peers: Callable[[], Sequence[str]]
+    """The other live, trusted nodes."""
+    send: Callable[[str, bytes], Awaitable[object]]
+    node_of: Callable[[str], str]
+    is_registered: Callable[[str], bool]
+    may_delete: Callable[[], bool]
+    """True on the master, while its registry is complete."""
+
+
+class HostStates:
+    """The host states of the node at `root`. Former rows are kept for `max_age_s`."""
+
+    def __init__(self, root: Path, max_age_s: int, deps: HostDependencies) -> None:
+        link, clock = deps.link, deps.clock
+        self.path = store_path(root)
+        self._max_age_s = max_age_s
+        self._deps = deps
+        self._log = EngineLog(link, "hosts", deps.entropy)
+        self._replies = HostReplies(link.node_name, deps.send, clock)
+        self._sender = BatchSender(link.node_name, self._append, clock, deps.entropy)
+        self._removed: list[int] = []
+        self._wakeup = Wakeup()
+        self._overload = ""
+        self.replica = HostReplica(link, self._log, self.path, clock, deps.peers, self._replies.take)
+
+    @property
+    def moment(self) -> int:
+        """The moment of the last message in this node's store; 0 without any."""
+        return self.replica.position.moment
+
+    def problems(self) -> list[str]:
+        """Return the texts for the node's status."""
+        return [each for each in (self.replica.problem, self._sender.problem, self._overload) if each]
+
+    def take(self, agent: str, queue: str, text: bytes, at: float) -> None:
+        """Take a message of one of `batch.QUEUES`, which arrived at `at`, in Unix seconds."""
+        try:
+            if agent_text(number := int(agent)) != agent:
+                raise PeerError(f"its id is not written as {agent_text(number)}")
+            self._sender.intake.add((number, queue, text), at, self._deps.clock.monotonic())
+        except PeerError as error:
+            self._replies.report(agent, f"a message of queue {queue} is ignored, because {error.reason}")
+        self._sender.wakeup.set()
+
+    async def take_restricted(self, node: str, entry: bytes) -> None:
+        """Append the messages of a restricted node's own agents. Its orders and its time are ignored."""
+        deps = self._deps
+        messages = [
+            (agent_text(agent), queue, text) for agent, queue, text in decode_host_batch(entry).messages
+        ]
+        if any(deps.node_of(agent) != node for agent, _, _ in messages):
+            await deps.clock.sleep(STATUS_WITHIN_S)
+        await self._sender.flush()  # fails during an outage, so that repeated requests do not pile up here
+        at = deps.clock.now().timestamp()
+        for agent, queue, text in messages:
+            if deps.node_of(agent) == node and deps.is_registered(agent):
+                self.take(agent, queue, text, at)
+        await self._sender.flush()  # the next batch may go to another gateway
+
+    async def clear(self, agents: Iterable[int], tables: Iterable[HostTable]) -> None:
+        """Move the present rows into the history, and return when this node shows that. `FabricError` otherwise."""
+        if isinstance(self._deps.link, GatewayLink):
+            raise Refused("A restricted node has no host states: ask a node that holds the key", 4000)
+        names = [table.name for table in tables]
+        for some in batched(agents, MAX_ORDERED):
+            if not await self._order(HostBatch(cleared=[(agent, name) for agent in some for name in names])):
+                raise FabricError("the cluster has taken the change, but this node has not applied it yet")
+
+    def remove(self, agent: str) -> None:
+        """Erase the rows of a removed agent soon, if this node is the master."""
+        if self.moment and self._deps.may_delete() and agent == agent_text(int(agent)):
+            self._removed.append(int(agent))
+            self._wakeup.set()
+
+    async def run(self, stop: Stop) -> None:
+        """Run until `stop`."""
+        duties = [self._sender.run(stop), self._replies.run(stop), self._rounds(stop)]
+        if not isinstance(self._deps.link, GatewayLink):
+            duties.append(self.replica.run(stop))
+        (await first_of(stop.wait(), *duties)).result()
+        await self._sender.finish(FINISH_WITHIN_S)
+
+    async def _append(self, entry: bytes) -> int:
+        link = self._deps.link
+        if isinstance(link, GatewayLink):
+            await link.ask(PassHostStates(entry))
+            return 0
+        sequence = await self._log.append(entry)
+        with suppress(FabricError):  # the nodes also poll
+            await link.publish(APPENDED, b"")
+        if sequence > MAX_LEAD:
+            await self.replica.reach(sequence - MAX_LEAD, APPLIED_WITHIN_S)
+        return sequence
+
+    async def _order(self, changes: HostBatch) -> bool:
+        sequence = await self._sender.order(changes)
+        self.replica.wakeup.set()
+        return await self.replica.reach(sequence, APPLIED_WITHIN_S)
+
+    async def _rounds(self, stop: Stop) -> None:
+        clock, intake = self._deps.clock, self._sender.intake
+        upkeep_at = clock.monotonic() + UPKEEP_EVERY_S
+        while not stop.is_set():
+            await first_of(self._wakeup.wait(stop), clock.sleep(ROUND_S))
+            self._replies.request_results()
+            dropped, intake.dropped, self._overload = intake.dropped, 0, ""
+            if dropped:
+                self._overload = (
+                    f"{dropped} messages about host states found the queue full: agents send them again"
+                )
+                log.warning("%s", self._overload)
+            try:
+                await self._erase_removed()
+                if clock.monotonic() >= upkeep_at and self.moment and self._deps.may_delete():
+                    upkeep_at = clock.monotonic() + UPKEEP_EVERY_S
+                    await self.upkeep()
+            except (FabricError, StoreError) as error:
+                log.warning("Old host states are deleted later: %s", error)
+
+    async def _erase_removed(self) -> None:
+        while some := self._removed[:MAX_ORDERED]:
+            await self._order(HostBatch(erased=some))
+            del self._removed[: len(some)]
+
+    async def upkeep(self) -> None:
+        """Erase the agents whose removal was missed, and delete old history once a day."""
+        agents, pruned_until = await asyncio.to_thread(self._survey)
+        for agent in map(agent_text, agents):
+            if not self._deps.is_registered(agent):
+                self.remove(agent)
+        await self._erase_removed()
+        kept_since = moment_of(self._deps.clock.now()) - self._max_age_s * SECOND
+        if kept_since - pruned_until >= _DAY * SECOND:
+            for step in PRUNE_STEPS:
+                await self._order(HostBatch(pruned=step, kept_since=kept_since))
+
+    def _survey(self) -> tuple[list[int], int]:
+        with read_hosts(self.path) as hosts:
+            return hosts.agents(), hosts.kept_since

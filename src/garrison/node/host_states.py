@@ -1,0 +1,55 @@
+"""Connects the host states to the other parts of a node."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from garrison.cluster.control.delivery_client import Delivery
+from garrison.hosts.replication.serve import HostDependencies, HostStates
+from garrison.hosts.writing.batch import QUEUES
+from garrison.pipeline.event_batch import Event
+from garrison.wire.event_line import agent_in
+
+if TYPE_CHECKING:
+    from garrison.node.assemble import Node
+
+
+def make_host_states(node: Node) -> HostStates:
+    """Return the host states, which see the events on their way to the analysis."""
+    registry, delivery = node.registry, Delivery(node.link, node.status_table, node.agents)
+
+    def peers() -> list[str]:
+        names = (each.name for each in node.presence.nodes() if each.name != node.node_name)
+        is_known = node.restricted_nodes.is_caught_up
+        return [name for name in names if is_known and not node.restricted_nodes.of_node(name)]
+
+    async def send(agent: str, message: bytes) -> None:
+        if node.agents is None or not await node.agents.order(agent, message):
+            await delivery.send([agent], message)
+
+    def may_delete() -> bool:
+        is_complete = registry.caught_up.is_set() and not (registry.alarm() or registry.suspended())
+        return is_complete and node.lease.is_held()
+
+    def take(events: Iterable[Event]) -> None:
+        for event in events:
+            if event[0] in QUEUES and (agent := agent_in(event[1])):
+                hosts.take(agent, event[0], event[2], event[3])
+
+    deps = HostDependencies(
+        link=node.link,
+        clock=node.clock,
+        entropy=node.entropy,
+        peers=peers,
+        send=send,
+        node_of=lambda agent: status.node if (status := node.status_table.get(agent)) else "",
+        is_registered=lambda agent: registry.agent(agent) is not None,
+        may_delete=may_delete,
+    )
+    hosts = HostStates(node.home.root, node.config.history.hosts_max_age_s, deps)
+    node.analysis.pipeline.observe = take
+    registry.on_change(lambda agent: hosts.remove(agent.id) if agent.removed else None)
+    if node.gateway is not None:
+        node.gateway.take_host_states = hosts.take_restricted
+    return hosts

@@ -1,0 +1,51 @@
+"""A host with files that answers a manager as an agent does."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from garrison.agent.states.table import ScannedRow, ScannedTable, compact_json, decode_reply, sha1_hex
+from garrison.hosts.reader_load import read_hosts
+from garrison.hosts.tables import FILES
+from tests.hosts.lab import row_event
+
+
+class PlayedHost:
+    """The agent `number`. `rows_sent` counts the rows that managers have requested."""
+
+    def __init__(self, number: int, files: int) -> None:
+        self.number = number
+        self.table = ScannedTable("fim_file", "fim_file")
+        self.rows_sent = self._checks = 0
+        for place in range(files):
+            self.write(f"/etc/{place}", place)
+
+    def write(self, path: str, size: int) -> bytes:
+        """Change a file, and return the event."""
+        checksum = sha1_hex(f"{self.number}:{path}:{size}".encode())
+        self.table.put(path, ScannedRow(checksum, compact_json({"type": "file", "size": size}), 1))
+        return row_event(FILES, path=path, size=size, checksum=checksum)
+
+    def remove(self, path: str) -> bytes:
+        """Delete a file, and return the event."""
+        self.table.remove(path)
+        return row_event(FILES, is_deleted=True, path=path)
+
+    def check(self) -> bytes:
+        """Return the next integrity check."""
+        self._checks += 1
+        return self.table.check(self._checks)
+
+    def answer(self, control: bytes) -> list[bytes]:
+        """Return the messages that a manager's answer asks for."""
+        reply = decode_reply(control.removeprefix(b"#!-"))
+        assert reply is not None, control
+        messages = list(self.table.serve(reply))
+        self.rows_sent += sum(b'"state"' in each for each in messages)
+        return messages
+
+    def is_stored(self, path: Path) -> bool:
+        """Return True when the store at `path` has exactly the host's keys and checksums."""
+        with read_hosts(path) as hosts:
+            stored = {row.key: row.checksum for row in hosts.rows(FILES, [self.number])}
+        return stored == {key: row.checksum for key, row in self.table.rows.items()}

@@ -1,0 +1,176 @@
+"""The log, the writer process and the copies between nodes, with a real engine."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from garrison.cli.backup.hosts_store import restore_hosts, save_hosts
+from garrison.fabric.client import EngineLink
+from garrison.fabric.engine.log_store import LogSpan
+from garrison.ground.clock import SystemClock
+from garrison.ground.entropy import SystemEntropy
+from garrison.ground.errors import PeerError, StoreError
+from garrison.ground.tasks import Stop, start
+from garrison.hosts.reader_load import read_hosts
+from garrison.hosts.replication import intake, replica_sync, serve
+from garrison.hosts.replication.positions import better_nodes
+from garrison.hosts.replication.replies_client import DUMP_AFTER_S, HostReplies
+from garrison.hosts.replication.serve import HostDependencies, HostStates
+from garrison.hosts.schema import moment_of, store_path
+from garrison.hosts.tables import PACKAGES
+from garrison.hosts.writing.batch import BatchOutcome, HostBatch, LogPosition, encode_host_batch
+from tests.hosts.lab import HostLab, row_event
+from tests.support.clock import FakeClock
+from tests.support.engine import engines, linked
+from tests.support.played import played
+from tests.support.questions import dependencies
+from tests.support.wait import until
+
+
+@asynccontextmanager
+async def running(root: Path, link: EngineLink, peer: str) -> AsyncIterator[HostStates]:
+    """Agent 001 is at the node w1, and 002 elsewhere. Other agents are not registered."""
+    deps = HostDependencies(
+        link=link,
+        clock=SystemClock(),
+        entropy=SystemEntropy(),
+        peers=lambda: [peer],
+        send=lambda agent, message: asyncio.sleep(0),
+        node_of=lambda agent: "w1" if agent == "001" else "m1",
+        is_registered=lambda agent: agent in ("001", "002"),
+        may_delete=lambda: True,
+    )
+    hosts, stop = HostStates(root, 30 * 86400, deps), Stop()
+    dependencies(link).dispatcher.add(hosts.replica, hosts.replica.snapshots)
+    task = start(hosts.run(stop), name="hosts")
+    try:
+        yield hosts
+    finally:
+        stop.set()
+        await task
+
+
+def package(name: str) -> bytes:
+    return row_event(PACKAGES, name=name).split(b":", 2)[2]
+
+
+def names(hosts: HostStates) -> list[str]:
+    """Return the present and former packages of all agents."""
+    if not hosts.moment:
+        return []
+    with read_hosts(hosts.path) as found:
+        return [str(row.cells["name"]) for agent in found.agents() for row in found.versions(PACKAGES, agent)]
+
+
+@played
+async def test_stores_recover_from_each_other(
+    lab: HostLab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(replica_sync, "RETRY_S", 0.05)
+    monkeypatch.setattr(serve, "STATUS_WITHIN_S", 0.0)
+    lab.put(1, PACKAGES, datetime.now(UTC) - timedelta(days=40), name="expired")
+    lab.delete(1, PACKAGES, name="expired")
+    lab.put(1, PACKAGES, name="saved")
+    lab.put(3, PACKAGES, name="of a removed agent")
+    save_hosts(tmp_path, tmp_path / "backup")
+    assert "are restored" in restore_hosts(tmp_path / "a", tmp_path / "backup", False, is_tried=False)
+    store_path(tmp_path / "b").parent.mkdir(parents=True)
+    store_path(tmp_path / "b").write_bytes(b"damaged" * 1000)
+    async with (
+        engines(tmp_path) as (member,),
+        linked(member, "a") as link,
+        linked(member, "b") as other,
+        running(tmp_path / "a", link, "b") as a,
+    ):
+        await until(lambda: len(names(a)) == 3)
+        await a.upkeep()
+        await until(lambda: names(a) == ["saved"])
+
+        async with running(tmp_path / "b", other, "a") as b:
+            await until(lambda: names(b) == ["saved"])
+            assert b.path.with_suffix(".damaged").exists()
+
+            await link.session().streams.delete_stream("LOG_hosts")
+            a.take("001", "d", package("in a new log"), time.time())
+            await until(lambda: names(a) == names(b) == ["saved", "in a new log"])
+
+        messages = [(1, "d", package("own")), (2, "d", package("foreign"))]
+        await a.take_restricted(
+            "w1", encode_host_batch(HostBatch(moment=1 << 56, messages=messages, erased=[1]))
+        )
+        await a.clear([1], [PACKAGES])
+        assert names(a) == ["saved", "in a new log", "own"] and a.moment < 1 << 56
+
+        await link.session().streams.purge_stream("LOG_hosts")
+        async with running(tmp_path / "b", other, "a") as b:
+            await until(lambda: names(b) == names(a) and not b.problems())
+            assert b.replica.position == a.replica.position
+
+
+def test_a_backup_does_not_replace_own_states_or_bring_damage(tmp_path: Path) -> None:
+    (tmp_path / "backup.hosts").write_bytes(b"damaged" * 1000)
+    assert "is not restored" in restore_hosts(tmp_path, tmp_path / "backup", True, is_tried=False)
+    with pytest.raises(StoreError, match="not a database"):
+        restore_hosts(tmp_path, tmp_path / "backup", False, is_tried=False)
+    assert list(store_path(tmp_path).parent.iterdir()) == []
+
+
+@pytest.mark.parametrize(
+    ("own", "other", "first", "copies"),
+    [
+        (LogPosition(), LogPosition("new", 9, 0, 9), 1, False),
+        (LogPosition(), LogPosition("new", 9, 0, 9), 2, True),
+        (LogPosition("new", 4, 0, 4), LogPosition("new", 9, 0, 9), 5, False),
+        (LogPosition("new", 9, 0, 8), LogPosition("new", 5, 0, 5), 5, True),
+        (LogPosition("old", 3, 0, 3), LogPosition("new", 9, 0, 9), 1, False),
+        (LogPosition("new", 9, 0, 9), LogPosition("old", 3, 0, 3), 1, True),
+    ],
+)
+def test_only_a_store_that_missed_entries_copies(
+    own: LogPosition, other: LogPosition, first: int, copies: bool
+) -> None:
+    assert bool(better_nodes(own, {"m2": other}, LogSpan("new", first, 9))) == copies
+
+
+def test_a_flood_fills_only_its_part_of_the_queue() -> None:
+    queue, row = intake.HostIntake(), bytes(60_000)
+    with pytest.raises(PeerError, match="more than 65536 bytes"):
+        queue.add((1, "5", bytes(1 << 20)), 0, 0)
+    with pytest.raises(PeerError, match="192 MB in this hour"):
+        for _ in range(10_000):
+            queue.add((1, "5", row), 0, 0)
+    for agent in range(2, 1000):
+        queue.add((agent, "5", row), 0, 0)
+    queue.add((1000, "5", b'"integrity_clear"'), 5, 5)
+    agents = [agent for _ in range(1000) for agent, _, _ in queue.take()[1]]
+    assert {2, 400, 1000} <= set(agents) and 999 not in agents and agents == sorted(agents)
+    assert queue.size_bytes == 0
+
+
+@played
+async def test_only_the_sender_answers_and_reports_once(caplog: pytest.LogCaptureFixture) -> None:
+    clock, stop, sent = FakeClock(), Stop(), list[bytes]()
+
+    async def send(agent: str, message: bytes) -> None:
+        sent.append(message)
+
+    replies, now = HostReplies("m1", send, clock), moment_of(clock.now())
+    task = start(replies.run(stop), name="replies")
+    replies.take(BatchOutcome("m1", now, [(1, b"own")], [(1, "lost", False), (1, "late", False)], {1: "a"}))
+    replies.take(BatchOutcome("m2", now, [(1, b"foreign")], [(1, "late", True)]))
+    replies.take(BatchOutcome("m1", 0, [(1, b"old")]))
+    replies.report("001", "b")
+    await clock.advance(DUMP_AFTER_S)
+    replies.request_results()
+    await clock.advance(0)
+    stop.set()
+    await task
+    assert sent == [b"own", b"#!-sca-dump:lost:0"]
+    assert caplog.messages == ["The state of agent 001 may be incomplete: a."]
