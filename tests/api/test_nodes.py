@@ -223,10 +223,9 @@ def test_commands_come_in_as_the_configuration_of_the_api_says(tmp_path: Path) -
     asyncio.run(work())
 
 
-def test_an_unsupported_operation_checks_the_right_first(tmp_path: Path) -> None:
+def test_a_node_without_host_states_checks_the_right_and_lists_nothing(tmp_path: Path) -> None:
     async def work(node: ApiNode) -> None:
-        problem = await node.call("GET", "/sca/001", status=501)
-        assert problem["title"] == "Not Implemented" and problem["error"] == 501
+        assert (await node.call("GET", "/sca/000"))["data"]["affected_items"] == []
         token = await node.user_with(
             "nobody", {"actions": ["logtest:run"], "resources": ["*:*:*"], "effect": "allow"}
         )

@@ -275,7 +275,7 @@ def test_no_input_is_an_error_of_ours(tmp_path: Path, seed: int) -> None:
                     route.path == LOG_IN
                     or route.path == "/security/user/revoke"
                     or route.path == "/security/config"
-                    or route.is_metrics
+                    or route.handler is None
                 ):
                     continue
                 if route.path == "/security/users/{user_id}" or (
@@ -305,7 +305,7 @@ async def _attack(node: ApiNode, route: Route, chance: random.Random) -> None:
                 [b"", b"[" * 3000, b"\xff\xfe", json.dumps(members).encode(), b"<x/>", b"null"]
             )
         reply = await node.raw(route.method, path, query, headers=headers, body=body)
-        assert reply.status < 500 or reply.status == 501, (route.method, path, query, body, reply.body)
+        assert reply.status < 500, (route.method, path, query, body, reply.body)
         values = json.loads(reply.body) if "json" in reply.content_type and reply.stream is None else None
         if isinstance(values, dict) and reply.status >= 400:
             assert (

@@ -56,10 +56,7 @@ async def work(url: str, password: str, active: str) -> dict[str, Any]:
         found["os"] = (await agents.summarize_agents_os()).data["affected_items"]
         found["status"] = (await agents.summarize_agents_status()).data["connection"]
         found["group"] = (await agents.restart_agents_in_group("default")).error
-        try:
-            await SysCheckManager(client).get_results(active)
-        except Exception as error:  # noqa: BLE001  the program raises what its HTTP library does
-            found["syscheck"] = str(error)
+        found["syscheck"] = (await SysCheckManager(client).get_results(active)).error
     return found
 
 

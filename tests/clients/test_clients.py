@@ -103,7 +103,7 @@ def test_wazuh_api_client(lab: Lab) -> None:
     assert found["key"] == found["added"] and found["group"] == 0
     assert found["restarted"]["affected_items"] == [lab.agent]
     assert found["restarted"]["failed_items"][0]["error"]["code"] == 1707
-    assert found["status"]["total"] >= 3 and "501" in found["syscheck"]
+    assert found["status"]["total"] >= 3 and found["syscheck"] == 0
 
 
 def test_wazuh_api_kit(lab: Lab) -> None:

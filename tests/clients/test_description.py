@@ -33,7 +33,7 @@ LEFT_OUT = "|".join(
 )
 CONFIG = """hooks = "{hooks}"
 [checks.not_a_server_error]
-expected-statuses = ["2xx", "3xx", "4xx", "501", "503"]
+expected-statuses = ["2xx", "3xx", "4xx", "503"]
 """
 QUESTIONS, MAX_TIME_S = 4, 30
 MIN_TESTED = 10

@@ -190,7 +190,7 @@ def test_one_node_answers_every_read_and_shows_no_secret(tmp_path: Path) -> None
             for name, who in (("wazuh", api), ("reader", reader)):
                 headers = {"Authorization": f"Bearer {who.token}"}
                 reply = who.client.get(who.url + path, headers=headers)
-                expected = {200, 400, 403, 404, 501} if found.handler is None or who is reader else {200, 400}
+                expected = {200, 400, 403, 404} if found.is_experimental or who is reader else {200, 400}
                 assert reply.status_code in expected, (path, reply.text)
                 texts[name].append(reply.text)
         raw = reader.get("/manager/configuration", raw="true")

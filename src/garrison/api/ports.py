@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol, TypeVar
 
@@ -18,6 +18,8 @@ from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.clock import Clock
 from garrison.ground.errors import Fault
 from garrison.ground.questions import A, Question
+from garrison.hosts.reader_load import HostReader
+from garrison.hosts.tables import HostTable
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
 from garrison.search.cluster_client import SearchPort
@@ -179,6 +181,19 @@ class AlertStreamPort(Protocol):
         ...
 
 
+class HostStatesPort(Protocol):
+    """This node's copy of the states of all hosts."""
+
+    async def read(self, work: Callable[[HostReader], T], *, is_fleet: bool = False) -> T:
+        """Run `work` in a thread. Work on the fleet never delays work on one host. Error 1405, `StoreError`."""
+        ...
+
+    @property
+    def clear(self) -> Callable[[Sequence[int], Sequence[HostTable]], Awaitable[None]]:
+        """Ends the present rows of these agents in these tables, on all nodes."""
+        ...
+
+
 class ThreadPoolPort(Protocol):
     """Runs long work over many agents outside of the event loop."""
 
@@ -200,5 +215,6 @@ class Api:
     cluster: ClusterPort
     ruleset: Ruleset
     alerts: SearchPort
+    hosts: HostStatesPort
     stream: AlertStreamPort
     thread_pool: ThreadPoolPort

@@ -10,12 +10,13 @@ from garrison.api.agents.routes import AGENTS, agent_routes, group_routes
 from garrison.api.agents.upgrade_views import upgrade_routes
 from garrison.api.alerts.ingest_views import ingest_route
 from garrison.api.alerts.routes import alert_routes
+from garrison.api.hosts.stock_routes import stock_host_routes
+from garrison.api.hosts.views import host_routes
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply
 from garrison.api.http.openapi import description
 from garrison.api.http.parameters import BodyMember, listing
 from garrison.api.http.routes import JSON, TEXT, Body, Call, Handler, Route, route
-from garrison.api.http.unbuilt_routes import unbuilt_routes
 from garrison.api.mitre.views import mitre_routes
 from garrison.api.nodes import node_views
 from garrison.api.nodes.cluster_routes import cluster_routes
@@ -29,7 +30,7 @@ from garrison.api.security.routes import security_routes
 
 
 def all_routes() -> tuple[Route, ...]:
-    """All operations, including those that answer 501."""
+    """All operations."""
     found: list[Route] = []
 
     def every() -> Iterable[Route]:
@@ -40,12 +41,11 @@ def all_routes() -> tuple[Route, ...]:
     found += agent_routes()
     found += upgrade_routes()
     found += group_routes()
+    found += stock_host_routes()
     found += mitre_routes()
     found += ruleset_routes()
     found.append(ingest_route())
     found += _own_routes(every)
-    have = {(each.method, each.path) for each in found}
-    found += [each for each in unbuilt_routes() if (each.method, each.path) not in have]
     return tuple(found)
 
 
@@ -56,6 +56,7 @@ def _own_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
             "GET /x/v1/openapi.json", "", "this description", _describer(all_routes), content_types=(JSON,)
         ),
         *alert_routes(),
+        *host_routes(),
         *_monitoring_routes(),
         *_account_routes(),
         route(
@@ -85,7 +86,6 @@ def _monitoring_routes() -> list[Route]:
     read = "manager:read"
     metrics: dict[str, Any] = {
         "is_open_locally": True,
-        "is_metrics": True,
         "has_time_limit": False,
         "content_types": (TEXT,),
     }

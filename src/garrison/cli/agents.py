@@ -57,7 +57,7 @@ def run(options: argparse.Namespace) -> int:
         return _list(target, options)
     if options.action == "show":
         return _show(target, options)
-    ids = list(dict.fromkeys(_id_of(target, word) for word in options.agents))
+    ids = list(dict.fromkeys(agent_id_of(target, word) for word in options.agents))
     query: QueryValues
     match options.action:
         case "restart":
@@ -99,7 +99,8 @@ def _find(target: CommandTarget, query: QueryValues) -> ItemPage[Document]:
     return page
 
 
-def _id_of(target: CommandTarget, word: str) -> str:
+def agent_id_of(target: CommandTarget, word: str) -> str:
+    """Return the id for an agent's number or name; `Refused` for an unknown name."""
     if re.fullmatch(r"[0-9]{1,8}", word):
         return word.zfill(3)
     for agent in _find(target, {"name": word, "select": "name"}).affected_items:
@@ -130,7 +131,7 @@ def _list(target: CommandTarget, options: argparse.Namespace) -> int:
 
 
 def _show(target: CommandTarget, options: argparse.Namespace) -> int:
-    page = _find(target, {"agents_list": _id_of(target, options.agent)})
+    page = _find(target, {"agents_list": agent_id_of(target, options.agent)})
     for agent in page.affected_items:
         if options.json:
             print_json(agent)

@@ -54,6 +54,10 @@ def _module(name: str) -> SubcommandModule:  # noqa: C901  one case for each com
             from garrison.cli import agents
 
             return agents
+        case "hosts":
+            from garrison.cli.hosts import command as hosts
+
+            return hosts
         case "alerts":
             from garrison.cli.history import alerts
 
@@ -155,6 +159,7 @@ HELP = {
     "rules": "make a decoder and a rule from sample lines, and run test cases",
     "logtest": "test which decoder and rule match a log line",
     "agents": "list, show, restart, group or remove agents",
+    "hosts": "find hosts by package, port, user or file; compare hosts and moments",
     "alerts": "list alerts, show one, or follow new ones",
     "search": "list, count or export the alerts and events of all nodes",
     "history": "show the history of this node, or import alerts into it",

@@ -49,6 +49,7 @@ def make_api(node: Node, command_deps: CommandDependencies) -> ApiPart | None:
         alert_counts=node.analysis.outputs.counts,
         journal=node.journal,
         alerts=node.alert_search,
+        clear_hosts=node.hosts.clear,
         stream=node.alert_stream,
         make_console=make_console,
     )

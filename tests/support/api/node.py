@@ -13,6 +13,7 @@ import json
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -20,6 +21,7 @@ from urllib.parse import urlencode
 
 from garrison.api.agents.index import AgentIndex, agent_index_of
 from garrison.api.agents.items import AgentRow, manager_row
+from garrison.api.backend.host_states_serve import ThreadedHostStates
 from garrison.api.backend.thread_pool_serve import ThreadPool
 from garrison.api.http.application_serve import Application
 from garrison.api.http.envelope import ApiReply
@@ -42,6 +44,8 @@ from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, Fault, PeerError, Refused
 from garrison.ground.questions import TABLE, A, Question, answer_type, plain
 from garrison.ground.tasks import Stop, TaskSet
+from garrison.hosts.schema import store_path
+from garrison.hosts.tables import HostTable
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
 from garrison.search.messages import (
@@ -56,6 +60,7 @@ from garrison.search.messages import (
     SearchResult,
 )
 from garrison.search.stream_serve import AlertStream
+from tests.hosts.lab import HostLab
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.memory_fabric import Hub
 from tests.support.questions import arguments_of, filled
@@ -339,6 +344,12 @@ class ApiNode:
         return await self.token_of(name, password)
 
 
+async def clear_hosts(folder: Path, agents: Sequence[int], tables: Sequence[HostTable]) -> None:
+    """Clear tables in the real store of this folder."""
+    with HostLab(folder) as lab:
+        lab.apply(cleared=[(agent, table.name) for agent in agents for table in tables])
+
+
 def settings_of(**api: Any) -> ApiSettings:
     """Settings with these keys of api.yaml."""
     return read_settings(api, None, "api.yaml", "security.yaml")
@@ -376,6 +387,7 @@ async def api_node(
         thread_pool=ThreadPool(),
         ruleset=RulesetFiles(folder, RulesetConfig),
         alerts=alerts,
+        hosts=ThreadedHostStates(store_path(folder), partial(clear_hosts, folder)),
         stream=stream,
     )
     application = Application(Router(all_routes()), api)

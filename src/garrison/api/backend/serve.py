@@ -25,6 +25,7 @@ from garrison.api.backend.configuration_answers_serve import ConfigurationAnswer
 from garrison.api.backend.dependencies import AnswerDependencies
 from garrison.api.backend.enrollment_answers_serve import EnrollmentAnswers
 from garrison.api.backend.figures_collect import NodeFigures
+from garrison.api.backend.host_states_serve import ClearTables, ThreadedHostStates
 from garrison.api.backend.ingest_answers_serve import IngestAnswers, IngestPort
 from garrison.api.backend.node_answers_serve import NodeAnswers
 from garrison.api.backend.statistics_answers_serve import StatisticsAnswers
@@ -51,6 +52,7 @@ from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.log import OssecFormatter, add_file
 from garrison.ground.tasks import Stop, TaskSet, every, keep_running
+from garrison.hosts.schema import store_path
 from garrison.pipeline.logtest_server import LogTestServer
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
@@ -81,6 +83,7 @@ class ApiDependencies:
     alert_counts: Callable[[], AlertCounts]
     journal: JournalCommands
     alerts: AlertSearch
+    clear_hosts: ClearTables
     stream: AlertStream
     make_console: Callable[[Application, ApiSettings], ConsolePort]
 
@@ -193,6 +196,7 @@ class ApiPart:
             cluster=self.cluster,
             ruleset=RulesetFiles(root, deps.ruleset_config),
             alerts=deps.alerts,
+            hosts=ThreadedHostStates(store_path(root), deps.clear_hosts),
             stream=deps.stream,
         )
         self.application = Application(Router(all_routes()), api)

@@ -125,7 +125,7 @@ class Application:
             return await self._run(found, call)
         except GarrisonError as error:
             fault = translated(error)
-            if fault.code and fault.status != 501:
+            if fault.code:
                 fault.node = answering_node(call, self.api, found)
             raise fault from (None if fault is error else error)
 
@@ -164,7 +164,7 @@ class Application:
         content = await read_body(self._max_bytes(found))
         values = {
             **parsed_path(found.path_values, path_texts(found, parts)),
-            **parsed_query(found.declared(), query_pairs(head.query), self._lenient | _leniences_of(found)),
+            **parsed_query(found.declared(), query_pairs(head.query), self._lenient),
         }
         token = head.headers.get("authorization", "").partition(" ")[2].strip()
         body = body_of(found, head, content)
@@ -181,10 +181,8 @@ class Application:
         return int(self.api.settings.get("max_upload_size")) or 1 << 30
 
     async def _run(self, found: Route, call: Call) -> ApiReply:
-        if found.is_metrics:
-            return await self._metrics(call)
         if found.handler is None:
-            raise ApiError(501, f"{found.method} {found.path} is not built yet", code=501)
+            return await self._metrics(call)
         try:
             async with asyncio.timeout(
                 found.limit_s(call, self.api.settings.get("intervals.request_timeout"))
@@ -248,10 +246,6 @@ def _precondition(head: RequestHead) -> tuple[str, ...]:
         return wanted_by(head.headers)
     except ValueError as error:
         raise malformed(str(error)) from error
-
-
-def _leniences_of(found: Route) -> frozenset[str]:
-    return frozenset({"unknown-query"}) if found.allows_any_query else frozenset()
 
 
 def _described(found: Route, call: Call) -> str:

@@ -61,6 +61,7 @@ _TABLE = """
 1309 400 the statistics are damaged
 1310 400 not for this agent
 1403 400 the list cannot be sorted by that field
+1405 400 the answer would be too large
 1407 400 the query cannot be understood
 1408 400 the list has no such field to query
 1409 400 the operator cannot be used with that field
@@ -209,7 +210,6 @@ TITLES = {
     417: "Expectation Failed",
     429: "Too Many Requests",
     500: "Wazuh Internal Error",
-    501: "Not Implemented",
 }
 
 _REMEDIES = """

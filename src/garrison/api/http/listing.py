@@ -165,7 +165,7 @@ def list_page(items: Sequence[T], options: ListOptions, shape: ListShape[T], at:
         rows = distinct(_selected(shape.build(item), options, shape) for item in found)
         return ListPage(rows[options.offset : options.offset + options.limit], len(rows))
     cut = found[options.offset : options.offset + options.limit]
-    _check_select(options, shape)
+    check_select(options.select, shape.fields)
     return ListPage([_selected(shape.build(item), options, shape) for item in cut], len(found))
 
 
@@ -249,15 +249,21 @@ def _holds_text(value: Any, wanted: str) -> bool:
     return value is not None and wanted in str(value).lower()
 
 
-def _sorted(items: Sequence[T], order: str, shape: ListShape[T], *, is_given: bool) -> Sequence[T]:
-    is_down = order.startswith("-")
-    default = shape.order or shape.ident or next(iter(shape.fields))
+def sort_fields(order: str, fields: Fields, default: str) -> list[str]:
+    """The names in `[+|-]field,field`; error 1403."""
     wanted = order.lstrip("+- ") or default.lstrip("+-")  # a sign alone sorts by the default field
     names = [name.strip() for name in wanted.split(",")]
     for name in names:
-        if name not in shape.fields:
-            known = ", ".join(sorted(shape.fields))
+        if name not in fields:
+            known = ", ".join(sorted(fields))
             raise failure(1403, f"the list cannot be sorted by '{name[:60]}'; it has {known}")
+    return names
+
+
+def _sorted(items: Sequence[T], order: str, shape: ListShape[T], *, is_given: bool) -> Sequence[T]:
+    is_down = order.startswith("-")
+    default = shape.order or shape.ident or next(iter(shape.fields))
+    names = sort_fields(order, shape.fields, default)
     if not is_given and order == shape.order and shape.is_database:
         return items
     for name in reversed(names):
@@ -302,17 +308,18 @@ def _key(value: Any, kind: FieldKind) -> tuple[int, float, str, tuple[int, ...]]
     return (1, number, "", ()) if number is not None else (2, 0.0, text.lower(), ())
 
 
-def _check_select(options: ListOptions, shape: ListShape[T]) -> None:
-    for name in options.select:
-        if name not in shape.fields and not any(known.startswith(f"{name}.") for known in shape.fields):
-            known = ", ".join(sorted(shape.fields))
+def check_select(select: Iterable[str], fields: Fields) -> None:
+    """Error 1724 unless each name is a field or an object of fields."""
+    for name in select:
+        if name not in fields and not any(known.startswith(f"{name}.") for known in fields):
+            known = ", ".join(sorted(fields))
             raise failure(1724, f"the list has no field '{name[:60]}' to select; it has {known}")
 
 
 def _selected(item: dict[str, Any], options: ListOptions, shape: ListShape[T]) -> dict[str, Any]:
     if not options.select:
         return item
-    _check_select(options, shape)
+    check_select(options.select, shape.fields)
     names = options.select if options.distinct or not shape.ident else (shape.ident, *options.select)
     found: dict[str, Any] = {}
     for name in names:

@@ -148,8 +148,6 @@ def statuses(route: Route) -> list[int]:
         found |= {406, 415, 408}
     if route.is_conditional:
         found.add(412)
-    if route.handler is None and not route.is_metrics:
-        found = (found - {route.status}) | {501}
     return sorted(found)
 
 

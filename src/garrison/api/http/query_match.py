@@ -52,10 +52,11 @@ def item_test(
 
 def value_test(clause: Clause, fields: Fields, *, is_database: bool, at: datetime) -> Test:
     """A test for the value of the clause's field, which is None when an item has none. Errors as above."""
-    return (_database if is_database else _array)(clause, _kind(clause, fields), at)
+    return (_database if is_database else _array)(clause, field_kind(clause, fields), at)
 
 
-def _kind(clause: Clause, fields: Fields) -> FieldKind:
+def field_kind(clause: Clause, fields: Fields) -> FieldKind:
+    """The type of the clause's field; error 1408."""
     if clause.field not in fields:
         known = ", ".join(sorted(fields))
         raise failure(1408, f"the list has no field '{clause.field[:60]}'; it has {known}")
@@ -72,7 +73,7 @@ def _database(clause: Clause, kind: FieldKind, at: datetime) -> Test:
         wanted = value.lower()
         return lambda found: found is not None and wanted in _text(found).lower()
     if kind is FieldKind.DATE:
-        return _date(clause, at)
+        return _compare(*date_comparison(clause, at), _seconds)
     if kind is FieldKind.VERSION:
         return _version(clause)
     if kind is FieldKind.NUMBER:
@@ -140,8 +141,8 @@ def number_of(text: str) -> float | None:
     return float(text) if re.fullmatch(r"-?\d{1,18}(?:\.\d{1,18})?", text, re.ASCII) else None
 
 
-def _date(clause: Clause, at: datetime) -> Test:
-    """Compare dates. `<1d` means "less than a day ago", so a later time than a day ago."""
+def date_comparison(clause: Clause, at: datetime) -> tuple[str, float]:
+    """The operator and the Unix time of a clause; error 1412. `<1d` means "less than a day ago", so a later time."""
     op = clause.op
     duration = _DURATION.fullmatch(clause.value)
     if duration is not None:
@@ -150,7 +151,7 @@ def _date(clause: Clause, at: datetime) -> Test:
         op = {"<": ">", ">": "<"}.get(op, op)
     else:
         wanted = instant(clause.value).timestamp()
-    return _compare(op, wanted, _seconds)
+    return op, wanted
 
 
 def _seconds(found: Any) -> float:
@@ -165,11 +166,11 @@ def instant(text: str) -> datetime:
     """Parse an ISO text, `YYYY-MM-DD` or `YYYY-MM-DD HH:MM:SS`, as UTC; error 1412 for anything else."""
     try:
         found = datetime.fromisoformat(text)
-    except ValueError:
+        return found.replace(tzinfo=UTC) if found.tzinfo is None else found.astimezone(UTC)
+    except (ValueError, OverflowError):
         raise failure(
             1412, f"'{text[:40]}' is not a date; write 2026-03-01, 2026-03-01T08:15:30Z or 7d"
         ) from None
-    return found.replace(tzinfo=UTC) if found.tzinfo is None else found.astimezone(UTC)
 
 
 def _array(clause: Clause, kind: FieldKind, at: datetime) -> Test:

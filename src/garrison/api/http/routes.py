@@ -66,7 +66,7 @@ Handler = Callable[[Call, Api], Awaitable[dict[str, Any] | ApiReply]]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Route:
-    """One operation. `actions` are the rights that it needs. Without a `handler` it is not built and answers 501."""
+    """One operation. `actions` are the rights that it needs. Only the metrics have no `handler`."""
 
     method: str
     path: str
@@ -82,14 +82,8 @@ class Route:
 
     is_deprecated: bool = False
     is_experimental: bool = False
-    is_metrics: bool = False
-    """True for the node's metrics."""
-
     is_open_locally: bool = False
     """True when the node's own host needs no token, and others may use HTTP Basic."""
-
-    allows_any_query: bool = False
-    """True for operations that are not built: their parameters are neither declared nor checked."""
 
     has_time_limit: bool = True
     """False for calls without a time limit."""

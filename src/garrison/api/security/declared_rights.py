@@ -15,8 +15,7 @@ from garrison.api.ports import Api
 from garrison.api.security.rights_table import ACTIONS, NONE
 
 OWN = "/x/"
-"""Prefix of our own operations. Their answers cannot express "nothing visible", so the right is needed at once. The
-same is true for operations that are not built."""
+"""Prefix of our own operations. Their answers cannot express "nothing visible", so the right is needed at once."""
 
 UNKNOWN_NODE = "unknown-node"
 
@@ -29,7 +28,7 @@ def demand_declared(call: Call, api: Api, route: Route) -> None:
         things = [kind for kind in kinds if _parameter_of(kind) in named]
         if kinds == NONE:
             call.rights.demand(action)
-        elif route.path.startswith(OWN) or route.handler is None:
+        elif route.path.startswith(OWN):
             call.rights.demand_somewhere(action)
         for kind in things:
             thing = call[_parameter_of(kind)]

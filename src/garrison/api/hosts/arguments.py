@@ -1,0 +1,68 @@
+"""The parameters that all operations on host states share, and their meaning. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from garrison.api.agents.views import selected
+from garrison.api.alerts import filter as alert_filter
+from garrison.api.hosts.kinds import AGENT, HostKind
+from garrison.api.hosts.selection import RowSelection
+from garrison.api.http import formats, query
+from garrison.api.http.envelope import Failures
+from garrison.api.http.errors import failure
+from garrison.api.http.parameters import Parameter
+from garrison.api.http.routes import Call
+from garrison.api.ports import Api
+from garrison.hosts.schema import SECOND, agent_text
+
+_TIME = formats.form("moment", f"now|{alert_filter.MOMENT.pattern.pattern}", alert_filter.MOMENT.maximum)
+
+
+def time_parameter(name: str, about: str) -> Parameter:
+    """Return a parameter for a time."""
+    return Parameter(name=name, form=_TIME, about=f"{about}: an ISO time, a span before now (7d), or now")
+
+
+AS_OF = time_parameter("as_of", "the state at this time")
+
+
+def moment_in(call: Call, name: str) -> int | None:
+    """Return the moment of a parameter; None for the present. Error 1412."""
+    text = call.values.get(name)
+    return None if text in (None, "now") else round(alert_filter.moment_of(text, name, call.at) * SECOND)
+
+
+def start_in(call: Call, name: str, end: str) -> int | None:
+    """Return the moment at which a time span starts; None without the parameter. Error 1412."""
+    if call.values.get(name) is None:
+        return None
+    start, until = moment_in(call, name), moment_in(call, end)
+    start = round(call.at.timestamp() * SECOND) if start is None else start
+    if until is not None and start > until:
+        raise failure(1412, f"'{name}' is later than '{end}'")
+    return start
+
+
+def readable_agents(call: Call, api: Api, action: str, failures: Failures) -> list[int] | None:
+    """Return the numbers of the call's agents on which the action is allowed; None for all. Call it in a thread."""
+    given = [call["agent_id"]] if "agent_id" in call.values else call["agents_list"]
+    if not given and call.rights.allows_all(action, "agent:id"):
+        return None
+    return [int(row.agent.id) for row in selected(call, api, action, given, failures)]
+
+
+def selection_of(call: Call, kind: HostKind, agents: Sequence[int] | None) -> RowSelection:
+    """Return the rows that pass `as_of`, `q` and `search`. Errors 1407, 1408, 1412."""
+    selection = RowSelection(kind, agents, moment_in(call, "as_of"))
+    if text := call.values.get("q"):
+        selection.require(query.parse(text, is_database=True), call.at)
+    if text := call.values.get("search"):
+        selection.require_text(text, (each for each in kind.fields.values() if each is not AGENT))
+    return selection
+
+
+def identity_of(api: Api, number: int) -> tuple[str, str]:
+    """Return the id and the name of an agent. An id may have more leading zeros than three digits need."""
+    found = (api.agents.agent(f"{number:0{width}}") for width in range(3, formats.NEW_ID.maximum + 1))
+    return next(((agent.id, agent.name) for agent in found if agent), (agent_text(number), ""))

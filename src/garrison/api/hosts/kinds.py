@@ -1,0 +1,219 @@
+"""The API's lists of host states, with the SQL of each field. Pure.
+
+In this SQL, `r` is the row of one host and `c` is its shared content (see `hosts.schema`). `:at` is the asked moment.
+Source: spec/states.md 4.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from functools import cached_property
+
+from garrison.api.http.query import FieldKind, Fields
+from garrison.hosts import tables
+from garrison.hosts.schema import SECOND
+from garrison.hosts.tables import HostTable
+
+INVENTORY_READ = "syscollector:read"
+SOLVED_AFTER_S = 86_400
+"""A finding is solved when no scan has repeated it for this long. The API of 4.x fixes the number."""
+
+
+def is_shared(sql: str) -> bool:
+    """True for SQL that reads the content alone."""
+    return re.search(r"\br\.", sql) is None
+
+
+@dataclass(frozen=True, slots=True)
+class HostField:
+    """One field. A date is in Unix seconds. A member of a list reads `e`, each element of the JSON text `within`."""
+
+    sql: str
+    kind: FieldKind = FieldKind.TEXT
+    zone: str = "+00:00"
+    within: str = ""
+    is_gauge: bool = False
+    """True when a new value is no change of the host."""
+
+    @property
+    def shown(self) -> str:
+        """The SQL of the value in an answer."""
+        if self.kind is FieldKind.DATE:
+            return f"strftime('%Y-%m-%dT%H:%M:%S{self.zone}', {self.sql}, 'unixepoch')"
+        return self.sql
+
+
+def time_field(moment: str) -> HostField:
+    """Return the field of a moment."""
+    return HostField(f"({moment} / {SECOND})", FieldKind.DATE, is_gauge=True)
+
+
+SINCE = time_field("r.since")
+AGENT = HostField("r.agent", FieldKind.NUMBER, is_gauge=True)
+
+
+@dataclass(frozen=True)
+class HostKind:
+    """One list. Its `identity` fields stay equal when a thing changes; operators search by the first of them."""
+
+    name: str
+    tables: tuple[HostTable, ...]
+    identity: tuple[str, ...]
+    fields: Mapping[str, HostField]
+    action: str = INVENTORY_READ
+
+    @cached_property
+    def types(self) -> Fields:
+        """The type of each field."""
+        return {name: field.kind for name, field in self.fields.items()}
+
+    def with_fields(self, **more: HostField) -> HostKind:
+        """Return the list with further fields."""
+        return replace(self, fields={**self.fields, **more})
+
+
+_ABOVE = dict.fromkeys(
+    "cpu_cores cpu_mhz ram_total ram_free ram_usage user_created user_last_login user_auth_failed_timestamp "
+    "user_password_last_change user_password_expiration_date mtime timestamp".split(),
+    0,
+) | dict.fromkeys(
+    "user_id user_group_id user_auth_failed_count user_password_inactive_days user_password_max_days_between_changes "
+    "user_password_min_days_between_changes user_password_warning_days_before_expiration process_pid group_id "
+    "service_frequency service_target_ephemeral_id service_exit_code service_win32_exit_code".split(),
+    -1,
+)
+"""Numbers in these columns are unknown unless they are above the bound."""
+
+_DATES = {"date", "mtime", "start_scan", "end_scan"}
+_PREFIX = re.compile(
+    "^(os|cpu|ram|local|remote|tx|rx|user|login|group|service|process|browser|package|file_hash|file|log_file"
+    "|error_log_file|value)_"
+)
+
+
+def _fields(table: HostTable, *, without: str = "", gauges: str = "", **renamed: str) -> dict[str, HostField]:
+    """Return a field for each column. Without a new name in `renamed`, `os_name` becomes `os.name`."""
+    found = {}
+    for column, cell in table.columns.items():
+        name = renamed.get(column) or _PREFIX.sub(r"\1.", column)
+        sql = f'{"c" if column in table.shared else "r"}."{column}"'
+        if column in _ABOVE and cell is not str:
+            sql = f"iif({sql} > {_ABOVE[column]}, {sql}, NULL)"
+        kind = FieldKind.DATE if name in _DATES else FieldKind.TEXT if cell is str else FieldKind.NUMBER
+        if column not in without.split():
+            found[name] = HostField(sql, kind, is_gauge=column in (*table.gauges, *gauges.split()))
+    return found
+
+
+def _scan_end(table: HostTable) -> str:
+    return f"(SELECT scan_end FROM host_tables WHERE agent = r.agent AND name = '{table.name}')"
+
+
+def scan_time(table: HostTable) -> HostField:
+    """Return the time at which the agent last confirmed a row; only the newest scan is known."""
+    return time_field(f"max(r.since, coalesce(nullif(min({_scan_end(table)}, :at), :at), 0))")
+
+
+def _kind(
+    name: str, table: HostTable, identity: str, *, action: str = INVENTORY_READ, **options: str
+) -> HostKind:
+    return HostKind(name, (table,), tuple(identity.split()), _fields(table, **options), action)
+
+
+def _never_null(column: str) -> HostField:
+    return HostField(f"coalesce(c.{column}, '')")
+
+
+def _files() -> HostKind:
+    hashes = {f"hash_{name}": name for name in ("md5", "sha1", "sha256")}
+    fields = _fields(
+        tables.FILES, path="file", user_name="uname", group_name="gname", timestamp="date", **hashes
+    )
+    fields["attributes"] = _never_null("attributes")
+    fields["changes"] = HostField("r.changes", FieldKind.NUMBER, is_gauge=True)
+    return HostKind("files", tables.FIM_TABLES, ("file", "arch", "value.name"), fields, "syscheck:read")
+
+
+def _checks() -> HostKind:
+    types = "file directory registry command process numeric".split()
+    cases = " ".join(f"WHEN '{name[0]}' THEN '{name}'" for name in types)
+    more = {
+        "reason": _never_null("reason"),
+        "compliance.key": HostField("e.key", within="c.compliance"),
+        "compliance.value": HostField("e.value", within="c.compliance"),
+        "rules.type": HostField(f"CASE substr(e.value, 1, 1) {cases} END", within="c.rules"),
+        "rules.rule": HostField("e.value", within="c.rules"),
+    }
+    kind = _kind(
+        "checks",
+        tables.SCA_CHECKS,
+        "title policy_id id",
+        action="sca:read",
+        without="compliance rules scan_id",
+    )
+    return kind.with_fields(**more)
+
+
+def _policies() -> HostKind:
+    names = {"passed": "pass", "failed": "fail", "start_time": "start_scan", "end_time": "end_scan"}
+    kind = _kind(
+        "policies", tables.SCA_POLICIES, "policy_id", action="sca:read", without="file hash scan_id", **names
+    )
+    return kind.with_fields(score=HostField("CAST(r.score AS INTEGER)", FieldKind.NUMBER))
+
+
+def _rootcheck() -> HostKind:
+    last = f"min(r.date_last, :at / {SECOND})"
+    is_solved = f"{last} <= min({_scan_end(tables.ROOTCHECK)}, :at) / {SECOND} - {SOLVED_AFTER_S}"
+    return _kind("rootcheck", tables.ROOTCHECK, "log", action="rootcheck:read").with_fields(
+        date_first=replace(SINCE, zone="Z"),
+        date_last=replace(SINCE, sql=last, zone="Z"),
+        status=HostField(f"iif({is_solved}, 'solved', 'outstanding')", is_gauge=True),
+    )
+
+
+KINDS = {
+    kind.name: kind
+    for kind in (
+        _kind("os", tables.OSINFO, "os.name", without="os_patch", os_release="os_release"),
+        _kind("hardware", tables.HWINFO, "cpu.name"),
+        _kind("packages", tables.PACKAGES, "name architecture format", groups="section").with_fields(
+            format=_never_null("format"), location=_never_null("location")
+        ),
+        _kind("hotfixes", tables.HOTFIXES, "hotfix"),
+        _kind("processes", tables.PROCESSES, "name cmd argvs"),
+        _kind(
+            "ports",
+            tables.PORTS,
+            "local.port protocol local.ip",
+            gauges="inode pid",
+            tx_queue="tx_queue",
+            rx_queue="rx_queue",
+        ),
+        _kind("netiface", tables.NETWORK_IFACE, "name"),
+        _kind("netproto", tables.NETWORK_PROTOCOL, "iface type", without="metric"),
+        _kind("netaddr", tables.NETWORK_ADDRESS, "address iface").with_fields(
+            proto=HostField("iif(c.proto, 'ipv6', 'ipv4')")
+        ),
+        _kind("users", tables.USERS, "user.name", gauges="process_pid", process_pid="process_pid"),
+        _kind("groups", tables.GROUPS, "group.name"),
+        _kind("services", tables.SERVICES, "service.id file.path"),
+        _kind(
+            "browser_extensions", tables.BROWSER_EXTENSIONS, "package.name browser.name browser.profile_path"
+        ),
+        _files(),
+        _policies(),
+        _checks(),
+        _rootcheck(),
+        _kind(
+            "ciscat",
+            tables.CISCAT,
+            "benchmark profile",
+            action="ciscat:read",
+            scan_id="scan.id",
+            timestamp="scan.time",
+        ),
+    )
+}

@@ -1,0 +1,75 @@
+"""An operator's words for a thing on a host: `openssl < 3.0.15`, `4444`, `/etc/cron.d/*`. Pure."""
+
+from __future__ import annotations
+
+import operator
+import re
+from typing import NamedTuple
+
+from garrison.api.hosts.selection import RowSelection
+from garrison.api.http.errors import failure
+from garrison.wire.package_versions import MAX_VERSION_CHARACTERS, UnorderedVersion, rpm_key, version_key
+
+_COMPARISONS = {
+    "=": operator.eq,
+    "==": operator.eq,
+    "!=": operator.ne,
+    "<": operator.lt,
+    "<=": operator.le,
+    ">": operator.gt,
+    ">=": operator.ge,
+}
+_OPERATOR = re.compile(r"(!?[<=>]+)")
+_VERSION = re.compile(r"[0-9][\w.+~^:-]{0,200}", re.ASCII)
+
+
+class VersionBound(NamedTuple):
+    """A comparison with a version, such as `< 3.0.15`."""
+
+    op: str
+    version: str
+
+    def holds(self, package_format: str, installed: str) -> bool:
+        """True when the installed version passes, in the order of its package manager.
+
+        An epoch or a revision counts only when the bound has one, so `= 5.6.1` finds `1:5.6.1-2`.
+        """
+        if ":" not in self.version:
+            installed = re.sub("^[0-9]+:", "", installed)
+        if "-" not in self.version:
+            installed = installed.rsplit("-", 1)[0]
+        try:
+            keys = [version_key(package_format, each) for each in (installed, self.version)]
+        except UnorderedVersion:  # an odd version must not hide a host from both `<` and `>=`
+            keys = [_loose_key(each) for each in (installed, self.version)]
+        return bool(_COMPARISONS[self.op](*keys))
+
+
+def _loose_key(version: str) -> bytes:
+    return rpm_key(re.sub("[^A-Za-z0-9~]", ".", version[:MAX_VERSION_CHARACTERS]) or ".")
+
+
+def require_match(selection: RowSelection, text: str) -> list[VersionBound]:
+    """Keep the rows of the named thing, and return the bounds that its version must pass. Error 1407."""
+    kind, bounds = selection.kind, list[VersionBound]()
+    named = kind.fields[kind.identity[0]].sql
+    if kind.name == "packages":
+        text, bounds = _package(text)
+    if kind.name == "ports":
+        selection.require_listening()
+        if not re.fullmatch(r"[0-9*]{1,7}", text := text.strip()):
+            raise failure(1407, f"'{text[:60]}' is not a port; write a number such as 4444")
+    if kind.name == "files":  # letter case counts, so that the index of paths serves the search
+        pattern = re.sub(r"[\[?]", r"[\g<0>]", text)
+        selection.conditions.append(f"{named} GLOB {selection.bind(pattern)}")
+    else:
+        selection.conditions.append(f"{named} {selection.like(text.split('*'))}")
+    return bounds
+
+
+def _package(text: str) -> tuple[str, list[VersionBound]]:
+    name, *rest = (part.strip(" ,") for part in _OPERATOR.split(text))
+    bounds = [VersionBound(*pair) for pair in zip(rest[::2], rest[1::2], strict=True)]
+    if not name or not all(op in _COMPARISONS and _VERSION.fullmatch(version) for op, version in bounds):
+        raise failure(1407, f"'{text[:60]}' is not a package with a version; write openssl < 3.0.15")
+    return name, bounds

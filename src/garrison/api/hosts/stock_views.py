@@ -1,0 +1,136 @@
+"""The operations of 4.x on host states. Source: spec/api.md 2.10, 2.11; spec/states.md 4."""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import lru_cache
+
+import orjson
+
+from garrison.api.agents.views import Answer, required_row, selected
+from garrison.api.hosts.arguments import identity_of, readable_agents, selection_of, start_in
+from garrison.api.hosts.kinds import HostKind
+from garrison.api.hosts.pages_load import changed_span, row_page, with_changes
+from garrison.api.hosts.rows_load import SelectedRows, demand_kept
+from garrison.api.http import envelope, formats
+from garrison.api.http.envelope import Failures, result_texts
+from garrison.api.http.errors import failure
+from garrison.api.http.parameters import Parameter, list_options
+from garrison.api.http.routes import Call
+from garrison.api.ports import Api
+from garrison.ground.query import Clause, Condition, OrCondition
+from garrison.ground.questions import Document
+from garrison.hosts.reader_load import HostReader
+from garrison.hosts.schema import time_of
+
+HASHES = ("md5", "sha1", "sha256")
+FIRST_WITH_SYNCHRONIZATION = (3, 12)
+_SUMMARY = ("file", "date", "mtime")
+_ALWAYS_NESTED = {"scan", "os", "ram", "cpu", "local", "remote", "tx", "rx", "value"}
+_NOT_ON_WINDOWS = ("sysname", "release", "os.codename", "os.platform")
+
+
+@dataclass(frozen=True, slots=True)
+class StockList:
+    """One list of 4.x. `order` is its default sort, and `select` keeps the field `kept`."""
+
+    kind: HostKind
+    filters: tuple[Parameter, ...]
+    order: str = "agent_id"
+    kept: str = "agent_id"
+    needs_agent: bool = False
+    """True when an unknown agent is an error, and not a failed item."""
+
+
+async def list_rows(listed: StockList, call: Call, api: Api) -> Answer:
+    """List the rows of one agent or of many."""
+    if listed.needs_agent:
+        required_row(call, api, listed.kind.action, call["agent_id"])
+    return await api.hosts.read(
+        lambda hosts: _list_rows(listed, call, api, hosts), is_fleet="agents_list" in call.values
+    )
+
+
+def _list_rows(listed: StockList, call: Call, api: Api, hosts: HostReader) -> Answer:
+    kind, failures, options = listed.kind, Failures(), list_options(call.values)
+    if (since := start_in(call, "changes_since", "as_of")) is not None:
+        demand_kept(hosts, since)
+        kind = with_changes(kind, since)
+    selection = selection_of(call, kind, readable_agents(call, api, kind.action, failures))
+    for name in (*(each.name for each in listed.filters), "policy_id"):
+        if (value := call.values.get(name)) is not None and (condition := _filter(name, str(value))):
+            selection.require(condition, call.at)
+    rows = SelectedRows(hosts, selection)
+    if since is not None:
+        rows.span = changed_span(since)
+    if call.values.get("summary") and not options.select:
+        options = replace(options, select=_SUMMARY)
+    is_kept = not options.distinct or listed.kept in call.values
+    page = row_page(rows, options, listed.order, [listed.kept, "change", "change_time"] if is_kept else [])
+    items = page.items if kind.name == "checks" else [_stock_item(api, item) for item in page.items]
+    return envelope.list_result(items, failures, result_texts("items", "were returned"), page.total)
+
+
+def _filter(name: str, value: str) -> Condition | None:
+    if name == "status" and value not in ("all", "outstanding", "solved"):
+        raise failure(1603, f"'{value[:60]}' is not one of all, outstanding, solved")
+    if name in ("status", "result") and value == "all":
+        return None
+    names = HASHES if name == "hash" else (name,)
+    return OrCondition(parts=tuple(Clause(field=each, op="=", value=value) for each in names))
+
+
+def _stock_item(api: Api, item: Document) -> Document:
+    """Return an item in the form of 4.x, where most dotted names nest only when two of them share a prefix."""
+    if "agent_id" in item:
+        item["agent_id"] = identity_of(api, item["agent_id"])[0]
+    if item.get("perm", "").startswith("{"):
+        with suppress(orjson.JSONDecodeError):  # any other text stays a text
+            item["perm"] = orjson.loads(item["perm"])
+    if "Windows" in item.get("os.name", ""):
+        item = {name: value for name, value in item.items() if name not in _NOT_ON_WINDOWS}
+    nested: Document = {}
+    for (outer, inner), value in zip(_places(tuple(item)), item.values(), strict=True):
+        (nested.setdefault(outer, {}) if outer else nested)[inner] = value
+    return nested
+
+
+@lru_cache(maxsize=256)
+def _places(names: tuple[str, ...]) -> list[tuple[str, str]]:
+    parts = [name.rpartition(".")[::2] for name in names]
+    members = Counter(outer for outer, _ in parts)
+    return [
+        (outer, inner) if outer in _ALWAYS_NESTED or members[outer] > 1 else ("", name)
+        for name, (outer, inner) in zip(names, parts, strict=True)
+    ]
+
+
+async def last_scan(kind: HostKind, zone: str, call: Call, api: Api) -> Answer:
+    """Return the start and the end of the last scan; the end is null while a scan runs. Error 1701."""
+    agent = int(required_row(call, api, kind.action, call["agent_id"]).agent.id)
+    facts = await api.hosts.read(lambda hosts: hosts.facts(kind.tables[0], agent))
+    moments = {
+        "start": facts.scan_start,
+        "end": facts.scan_end if 0 < facts.scan_start <= facts.scan_end else 0,
+    }
+    item = {name: f"{time_of(at):%Y-%m-%dT%H:%M:%S}{zone}" if at else None for name, at in moments.items()}
+    return envelope.list_result([item], None, result_texts("scans", "were returned"))
+
+
+async def clear(kind: HostKind, action: str, call: Call, api: Api) -> Answer:
+    """End the present rows of agents; their history stays. Codes 1701, and for files 1015 and 1760."""
+    given = [call["agent_id"]] if "agent_id" in call.values else call["agents_list"]
+    is_for_all, failures, cleared = "all" in given, Failures(), []
+    for row in await api.thread_pool(
+        lambda: list(selected(call, api, action, () if is_for_all else given, failures))
+    ):
+        version = formats.version_of(row.status.version or "")
+        if kind.name != "files" or (version is not None and version < FIRST_WITH_SYNCHRONIZATION):
+            cleared.append(row.agent.id)
+        elif not is_for_all:  # the agent would send its files again at the next integrity check
+            failures.add(row.agent.id, 1015 if version is None else 1760)
+    if cleared:
+        await api.hosts.clear([int(each) for each in cleared], kind.tables)
+    return envelope.list_result(cleared, failures, result_texts("agents", "were cleared"))

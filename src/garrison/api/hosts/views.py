@@ -1,0 +1,212 @@
+"""The operations under /x/v1/hosts, all of them our own. Each runs in a thread, on one view of the store.
+
+docs/hosts.md shows the answers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+
+from garrison.api.agents.items import AgentRow
+from garrison.api.agents.routes import AGENT, AGENTS
+from garrison.api.agents.views import Answer, required_row
+from garrison.api.alerts.filter import TEXT
+from garrison.api.hosts import kinds
+from garrison.api.hosts.arguments import (
+    AS_OF,
+    identity_of,
+    moment_in,
+    readable_agents,
+    selection_of,
+    start_in,
+    time_parameter,
+)
+from garrison.api.hosts.changes_load import host_changes, host_differences, time_differences
+from garrison.api.hosts.kinds import INVENTORY_READ, KINDS, SINCE, HostKind
+from garrison.api.hosts.pages_load import row_page, value_page
+from garrison.api.hosts.rows_load import SelectedRows, apply_match
+from garrison.api.hosts.selection import RowSelection
+from garrison.api.http import envelope, formats
+from garrison.api.http.envelope import Failures, result_texts
+from garrison.api.http.errors import failure
+from garrison.api.http.listing import ListOptions, ListPage
+from garrison.api.http.parameters import LIMIT, OFFSET, SEARCH, Parameter, Q, list_options, listing
+from garrison.api.http.routes import Call, Route, route
+from garrison.api.ports import Api
+from garrison.ground.questions import Document
+from garrison.hosts.reader_load import HostReader
+from garrison.hosts.schema import SECOND, moment_of
+
+RECENT_S = 3600
+"""File changes before an alert. Halved, the first steps of an attack are missed; doubled, unrelated changes hide them."""
+
+LASTING = "os packages hotfixes ports users groups services browser_extensions files checks".split()
+"""The kinds whose changes are listed by default. Processes come and go."""
+
+View = Callable[[Call, Api, HostReader], Answer]
+
+
+def host_routes() -> list[Route]:
+    """All operations under /x/v1/hosts."""
+    kind = Parameter(name="kind", choices=tuple(KINDS), default="packages")
+    match = Parameter(name="match", form=TEXT, about="a name with wildcards (*), a port, or openssl < 3.0.15")
+    span = (
+        time_parameter("from", "the start; by default that of the history"),
+        time_parameter("to", "the end"),
+        Parameter(name="kinds", choices=tuple(KINDS), is_list=True, default=()),
+        OFFSET,
+        LIMIT,
+    )
+    other = Parameter(name="other", form=formats.AGENT_ID, about="compare with this agent")
+    by = Parameter(name="by", form=formats.FIELD, is_list=True, about="the counted fields")
+    order = Parameter(name="order", choices=("rare", "common"), default="rare")
+    rows, page = (kind, match, AS_OF), (OFFSET, LIMIT, SEARCH, Q)
+    table: tuple[tuple[str, str, View, tuple[Parameter, ...]], ...] = (
+        ("", "search all hosts", _search, (*rows, AGENTS, *listing("distinct"))),
+        ("/values", "values by their number of hosts", _values, (*rows, AGENTS, by, order, *page)),
+        ("/{agent_id}", "summary of a host", _summary, (AS_OF,)),
+        ("/{agent_id}/items", "rows of a host", _items, (*rows, *listing())),
+        ("/{agent_id}/changes", "changes of a host, newest first", _changes, span),
+        ("/{agent_id}/diff", "differences between two moments or hosts", _diff, (*span, other)),
+        ("/{agent_id}/moment", "activity on a host", _moment, (time_parameter("at", "the moment"), LIMIT)),
+    )
+    return [
+        route(
+            f"GET /x/v1/hosts{end}",
+            INVENTORY_READ,
+            about,
+            partial(_read, view),
+            path=[AGENT] if "{" in end else [],
+            query=query,
+        )
+        for end, about, view, query in table
+    ]
+
+
+async def _read(view: View, call: Call, api: Api) -> Answer:
+    return await api.hosts.read(partial(view, call, api), is_fleet="agents_list" in call.values)
+
+
+def _listed(page: ListPage, failures: Failures | None = None, **more: object) -> Answer:
+    answer = envelope.list_result(page.items, failures, result_texts("items", "were returned"), page.total)
+    answer["data"] |= more
+    return answer
+
+
+def _cut(call: Call, items: list[Document]) -> ListPage:
+    return ListPage(items[call.values.get("offset", 0) :][: call["limit"]], len(items))
+
+
+def _matching(
+    call: Call, api: Api, hosts: HostReader, failures: Failures, **more: kinds.HostField
+) -> SelectedRows:
+    kind = KINDS[call["kind"]].with_fields(since=SINCE, **more)
+    call.rights.demand_somewhere(kind.action)
+    selection = selection_of(call, kind, readable_agents(call, api, kind.action, failures))
+    if call["match"] is not None:
+        apply_match(hosts, selection, call["match"])
+    return SelectedRows(hosts, selection)
+
+
+def _search(call: Call, api: Api, hosts: HostReader) -> Answer:
+    failures = Failures()
+    rows = _matching(call, api, hosts, failures, agent_id=kinds.AGENT)
+    page = row_page(rows, list_options(call.values), "agent_id", ["agent_id"])
+    for item in page.items:
+        item["agent_id"], item["agent_name"] = identity_of(api, item["agent_id"])
+    return _listed(page, failures, total_hosts=rows.count_hosts())
+
+
+def _values(call: Call, api: Api, hosts: HostReader) -> Answer:
+    failures = Failures()
+    rows = _matching(call, api, hosts, failures)
+    by = call["by"] or rows.kind.identity[:1]
+    page = value_page(rows, by, list_options(call.values), is_rare_first=call["order"] == "rare")
+    for item in page.items:
+        named = (identity_of(api, each) for each in item["agents"])
+        item["agents"] = [{"id": identity, "name": name} for identity, name in named]
+    return _listed(page, failures, total_hosts=rows.count_reporting())
+
+
+def _host(call: Call, api: Api, parameter: str = "agent_id") -> AgentRow:
+    return required_row(call, api, INVENTORY_READ, call[parameter])
+
+
+def _readable(call: Call, default: Iterable[str], *rows: AgentRow) -> list[HostKind]:
+    """Return the kinds that the caller may read on all hosts; error 4000 when `kinds` names another one."""
+    given = call.values.get("kinds", ())
+    for name in set(given):
+        for row in rows:
+            call.rights.demand(KINDS[name].action, row.facts())
+    chosen = (KINDS[name] for name in dict.fromkeys(given or default))
+    return [kind for kind in chosen if all(call.rights.allows(kind.action, row.facts()) for row in rows)]
+
+
+def _items(call: Call, api: Api, hosts: HostReader) -> Answer:
+    _host(call, api)
+    rows = _matching(call, api, hosts, Failures())
+    order = "policy_id,id" if rows.kind.name == "checks" else rows.kind.identity[0]
+    return _listed(row_page(rows, list_options(call.values), order))
+
+
+def _summary(call: Call, api: Api, hosts: HostReader) -> Answer:
+    host, counts, items = _host(call, api), {}, {}
+    for kind in _readable(call, KINDS, host):
+        rows = SelectedRows(hosts, selection_of(call, kind.with_fields(since=SINCE), [int(host.agent.id)]))
+        counts[kind.name] = rows.count()
+        if kind.name in ("os", "hardware", "policies"):
+            items[kind.name] = row_page(
+                rows, ListOptions(), "name" if kind.name == "policies" else "-since"
+            ).items
+    newest = {name: next(iter(items[name]), None) for name in ("os", "hardware")}
+    return _of_host(host, **newest, policies=items.get("policies", []), counts=counts)
+
+
+def _of_host(host: AgentRow, /, **members: object) -> Answer:
+    return envelope.data_result({"agent_id": host.agent.id, "agent_name": host.agent.name, **members})
+
+
+def _span(call: Call, hosts: HostReader) -> tuple[int, int | None]:
+    start = start_in(call, "from", "to")
+    return hosts.kept_since if start is None else start, moment_in(call, "to")
+
+
+def _changes(call: Call, api: Api, hosts: HostReader) -> Answer:
+    host = _host(call, api)
+    found, is_complete = host_changes(
+        hosts, _readable(call, LASTING, host), int(host.agent.id), *_span(call, hosts)
+    )
+    return _listed(_cut(call, found), is_complete=is_complete)
+
+
+def _diff(call: Call, api: Api, hosts: HostReader) -> Answer:
+    host, (start, end), found = _host(call, api), _span(call, hosts), []
+    if call["other"] is None:
+        for kind in _readable(call, LASTING, host):
+            found += time_differences(hosts, kind, int(host.agent.id), start, end)
+    elif call["from"] is None:
+        other = _host(call, api, "other")
+        for kind in _readable(call, LASTING, host, other):
+            found += host_differences(hosts, kind, int(host.agent.id), int(other.agent.id), end)
+    else:
+        raise failure(1307, "two hosts are compared at one moment; give 'to' without 'from'")
+    return _listed(_cut(call, found))
+
+
+def _moment(call: Call, api: Api, hosts: HostReader) -> Answer:
+    host, as_of = _host(call, api), moment_in(call, "at")
+    agent, now = int(host.agent.id), moment_of(call.at)
+    at = now if as_of is None else min(as_of, now)
+    active = {
+        name: RowSelection(KINDS[name].with_fields(since=SINCE), [agent], as_of)
+        for name in ("processes", "ports", "users")
+    }
+    active["ports"].require_listening()
+    active["users"].conditions.append("r.login_status > 0")
+    options = list_options(call.values)
+    pages = {name: row_page(SelectedRows(hosts, each), options, "-since") for name, each in active.items()}
+    files, _ = host_changes(hosts, _readable(call, ["files"], host), agent, at - RECENT_S * SECOND, as_of)
+    pages["files"] = _cut(call, files)
+    lists = {name: {"items": page.items, "total": page.total} for name, page in pages.items()}
+    return _of_host(host, at=formats.moment(at // SECOND), **lists)

@@ -1,0 +1,1 @@
+"""`garrison hosts`: searches in the states of all hosts, and their differences."""

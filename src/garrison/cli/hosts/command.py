@@ -1,0 +1,147 @@
+"""`garrison hosts`: finds hosts by the things on them, and compares hosts, through the operations of the API."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from collections.abc import Callable, Sequence
+from typing import Any, Generic, TypeVar
+
+from msgspec import Struct
+
+from garrison.cli.agents import agent_id_of
+from garrison.cli.hosts.table_text import SHOWN, CountedValue, ListedChange, cell, sides, time_text, value_row
+from garrison.cli.target.client import QueryValues
+from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.terminal.output import add_json_option, print_table
+from garrison.cluster.control.client import checked_answer, print_json
+from garrison.ground.errors import Refused
+from garrison.ground.questions import Document
+
+T = TypeVar("T")
+
+SEARCHES = (
+    (
+        "--package",
+        "packages",
+        "PACKAGE",
+        'hosts with a package: xz-utils, xz-utils=5.6.1, "openssl < 3.0.15"',
+    ),
+    ("--listens", "ports", "PORT", "hosts that listen on a port"),
+    ("--process", "processes", "NAME", "hosts that run a program"),
+    ("--user", "users", "NAME", "hosts with an account"),
+    ("--service", "services", "NAME", "hosts with a service"),
+    ("--file", "files", "PATH", "hosts with a watched file"),
+)
+EPILOG = "A name may hold * for any text. A TIME is 2026-12-01, 2026-12-01T08:00, 7d (ago) or now; the zone is UTC."
+
+
+class HostItems(Struct, Generic[T], frozen=True):
+    """One page of an answer."""
+
+    affected_items: list[T]
+    total_affected_items: int
+    is_complete: bool = True
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the options and commands of `garrison hosts`."""
+    parser.epilog = EPILOG
+    one = parser.add_mutually_exclusive_group()
+    for option, kind, metavar, about in SEARCHES:
+        one.add_argument(option, dest="sought", type=_sought(kind), metavar=metavar, help=about)
+    parser.add_argument("-q", "--query", help="a query of the API, such as architecture=amd64")
+    parser.add_argument("--rare", action="store_true", help="count the hosts of each name, rarest first")
+    parser.add_argument("--as-of", dest="to", metavar="TIME", help="the state at this time (default: now)")
+    actions = parser.add_subparsers(dest="action", metavar="[COMMAND]")
+    inherited: dict[str, Any] = {"epilog": EPILOG, "argument_default": argparse.SUPPRESS}
+    diff = actions.add_parser("diff", help="compare a host with its past or with another host", **inherited)
+    changes = actions.add_parser("changes", help="list each change of a host, newest first", **inherited)
+    for each in (diff, changes):
+        each.add_argument("host", metavar="HOST", help="the id or name of an agent")
+        each.add_argument("--from", dest="start", metavar="TIME", help="default: the start of the history")
+        each.add_argument("--to", "--as-of", metavar="TIME", help="default: now")
+        each.add_argument("--kinds", metavar="LIST", help="only these, such as packages,ports,processes")
+    diff.add_argument("other", nargs="?", default=None, metavar="OTHER", help="a second host")
+    for each in (parser, diff, changes):
+        each.add_argument("--limit", type=int, metavar="N", help="rows (default: 500)")
+        add_json_option(each)
+        add_target_options(each)
+    parser.set_defaults(start=None, kinds=None, other=None)
+
+
+def _sought(kind: str) -> Callable[[str], tuple[str, str]]:
+    return lambda text: (kind, text)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Print the answer and return 0, also when no host matches."""
+    if options.action is None:
+        _search(options)
+    elif options.sought or options.query or options.rare:
+        raise Refused(f"garrison hosts {options.action} takes no search; choose its rows with --kinds")
+    else:
+        _compare(options)
+    return 0
+
+
+def _search(options: argparse.Namespace) -> None:
+    kind, text = options.sought or ("os", None)
+    query, shown = {"kind": kind, "match": text, "q": options.query, "as_of": options.to}, SHOWN[kind]
+
+    def row(item: Document) -> list[str]:
+        return [
+            *(cell(item, name) for name in ("agent_id", "agent_name", *shown)),
+            time_text(item.get("since")),
+        ]
+
+    if options.rare:
+        _print(options, "/values", query, HostItems[CountedValue], ["name", "hosts", "on"], value_row)
+    else:
+        header = ["agent", "host", *(name.rpartition(".")[2] for name in shown), "since (UTC)"]
+        _print(options, "", query, HostItems[Document], header, row)
+
+
+def _compare(options: argparse.Namespace) -> None:
+    target = find_target(options)
+    path = f"/{agent_id_of(target, options.host)}/{options.action}"
+    query = {"from": options.start, "to": options.to, "kinds": options.kinds}
+    header = ["time (UTC)"] * (options.action == "changes") + ["change", "kind", "name", "before", "after"]
+    if options.other is not None:
+        query["other"], header = (
+            agent_id_of(target, options.other),
+            ["kind", "name", options.host, options.other],
+        )
+
+    def row(each: ListedChange) -> list[str]:
+        return [time_text(each.time), each.change, each.kind, each.name, *sides(each)][-len(header) :]
+
+    _print(options, path, query, HostItems[ListedChange], header, row)
+
+
+def _print(
+    options: argparse.Namespace,
+    path: str,
+    query: QueryValues,
+    kind: type[HostItems[T]],
+    header: Sequence[str],
+    row: Callable[[T], list[str]],
+) -> None:
+    query = {**query, "limit": options.limit, "wait_for_complete": "true"}
+    data = find_target(options).call("GET", f"/x/v1/hosts{path}", query)
+    page = checked_answer(data, kind)
+    if options.json:
+        print_json(data["affected_items"])
+    elif page.affected_items:
+        print_table(header, map(row, page.affected_items))
+    else:
+        print("No differences." if options.action else "No host matches.", file=sys.stderr)
+    if page.total_affected_items > len(page.affected_items):
+        print(
+            f"{len(page.affected_items)} of {page.total_affected_items} rows: raise --limit", file=sys.stderr
+        )
+    if not page.is_complete:
+        print(
+            "Older changes are missing: the history is shorter, or an earlier --to shows them.",
+            file=sys.stderr,
+        )

@@ -1,0 +1,188 @@
+"""Searches over the fleet, rare values, timelines and differences."""
+
+from __future__ import annotations
+
+import asyncio
+import sqlite3
+import threading
+from pathlib import Path
+
+import pytest
+
+from garrison.api.backend import host_states_serve
+from garrison.api.hosts import changes_load, pages_load, rows_load
+from garrison.api.hosts.kinds import KINDS
+from garrison.api.hosts.match import VersionBound
+from garrison.ground.tasks import start
+from garrison.hosts.reader_load import HostReader
+from garrison.hosts.schema import moment_of
+from garrison.hosts.tables import FILES, PORTS
+from tests.api.hosts.lab import TCP, day, host_api
+from tests.hosts.lab import line
+from tests.support.played import played
+
+HOSTS = "/x/v1/hosts"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "deb 3.0.9-1 < 3.0.15",
+        "deb 1:5.6.1-2 = 5.6.1",
+        "deb 5.6.1+really5.4.5-1 != 5.6.1",
+        "deb 3.0.15-1~deb12u1 < 3.0.15-1",
+        "rpm 1:3.0.7-27.el9 < 3.0.15",
+        "rpm 1:3.0.7-27.el9 > 0:9",
+        "apk 3.1_rc1-r0 < 3.1",
+        "win 2.10(x64) >= 2.9",
+        "deb ? < 1",
+    ],
+)
+def test_versions(text: str) -> None:
+    package_format, installed, *bound = text.split()
+    assert VersionBound(*bound).holds(package_format, installed)
+
+
+@pytest.mark.parametrize("limit", [0, 1000])
+@played
+async def test_each_way_of_searching_finds_the_same(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: int
+) -> None:
+    for name in ("MAX_FEW_AGENTS", "MAX_SPARSE_ROWS", "MAX_LOOKED_UP_PATHS"):
+        monkeypatch.setattr(rows_load, name, limit)
+    async with host_api(tmp_path) as api:
+        for query, wanted in (
+            ({"match": "openssl < 3.0.15"}, "3"),
+            ({"match": "open* >= 3.0.9, < 3.0.15", "as_of": day(2)}, "13"),
+            ({"match": "openssl=3.0.15", "agents_list": "001,002"}, "2"),
+            ({"kind": "ports", "match": "4444"}, ""),
+            ({"kind": "ports", "match": "4444", "as_of": day(6)}, "1"),
+            ({"kind": "files", "match": "/etc/*", "q": "size=10"}, "23"),
+            ({"kind": "files", "q": "size=10;inode<3", "as_of": day(2)}, "12"),
+            ({"kind": "files", "match": "/etc/passw?"}, ""),
+            ({"kind": "processes"}, "1112233"),
+        ):
+            found = await api.data(HOSTS, **query)
+            assert "".join(each["agent_name"][-1] for each in found["affected_items"]) == wanted, query
+            assert (found["total_affected_items"], found["total_hosts"]) == (len(wanted), len(set(wanted)))
+        for text in ("openssl <", "< 3", "openssl =< 3", "openssl < new"):
+            assert await api.error(HOSTS, match=text) == 1407
+
+
+@played
+async def test_rare_values_count_hosts_and_not_rows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async with host_api(tmp_path) as api:
+        values = f"{HOSTS}/values"
+        exact = {kind: await api.lines(values, "values hosts is_exact", kind=kind) for kind in KINDS}
+        assert exact["processes"] == ["{'name': 'nc'} 1 True", "{'name': 'nginx'} 3 True"]
+        monkeypatch.setattr(pages_load, "MAX_COUNTED_ROWS", 0)
+        assert {kind: await api.lines(values, "values hosts is_exact", kind=kind) for kind in KINDS} == exact
+        past = await api.lines(values, "hosts", by="version", as_of=day(2), agents_list="001,003")
+        assert past == ["1", "1", "2"]
+        monkeypatch.setattr(pages_load, "MIN_EXACT_HOSTS", 2)
+        common, rare = await api.items(values, kind="processes", order="common")
+        assert (common["hosts"], common["is_exact"]) == (3, False)
+        assert rare["is_exact"] and rare["agents"] == [{"id": "001", "name": "host-1"}]
+        assert (await api.data(values, by="name,version", offset=9))["total_affected_items"] == 4
+
+
+@played
+async def test_changes_and_differences(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async with host_api(tmp_path) as api:
+        changes, diff = f"{HOSTS}/001/changes", f"{HOSTS}/001/diff"
+        assert await api.lines(changes, "change name", from_=day(2)) == [
+            "removed tcp 0.0.0.0:4444",
+            "changed /etc/passwd",
+            "added eve",
+            "added tcp 0.0.0.0:4444",
+            "changed openssl",
+        ]
+        wanted = [
+            "changed openssl ['version']",
+            "added eve []",
+            "changed /etc/passwd ['size', 'md5', 'mtime']",
+        ]
+        assert await api.lines(diff, "change name fields", from_=day(2), to="now") == wanted
+        assert await api.lines(diff, "name", from_=day(4), to=day(6), kinds="ports") == ["tcp 0.0.0.0:4444"]
+        assert await api.lines(diff, "change name", other="002") == [
+            "changed openssl",
+            "removed eve",
+            "changed /etc/passwd",
+        ]
+        assert await api.lines(diff, "name", other="002", to=day(2), kinds=",".join(KINDS)) == ["openssl"]
+        assert await api.error(diff, other="002", from_="1d") == 1307
+        assert await api.error(diff, 404, other="999") == 1701
+        monkeypatch.setattr(changes_load, "MAX_COMPARED_ROWS", 2)
+        assert not (await api.data(changes))["is_complete"] and await api.error(diff) == 1405
+
+
+@played
+async def test_a_first_scan_is_no_change_but_a_short_visit_is(tmp_path: Path) -> None:
+    async with host_api(tmp_path) as api:
+        data = {"index": "/a", "attributes": {"type": "file", "size": 1, "checksum": "a" * 40}}
+        api.store.send(4, line("5:fim_file", component="fim_file", type="state", data=data))
+        for inode in (1, 2):
+            api.store.put(4, PORTS, local_port=1, inode=inode, **TCP)
+            api.store.delete(4, PORTS, local_port=1, inode=inode, **TCP)
+        assert await api.lines(f"{HOSTS}/004/changes", "kind change") == ["ports removed", "ports added"]
+        api.store.put(4, FILES, path="/a", size=2)
+        assert await api.lines(f"{HOSTS}/004/diff", "change name") == ["changed /a"]
+
+
+@played
+async def test_a_host_at_a_moment(tmp_path: Path) -> None:
+    async with host_api(tmp_path) as api:
+        found = await api.data(f"{HOSTS}/001/moment", at="2025-03-05T08:30:00.000+0000")
+        assert [found[name]["total"] for name in ("processes", "ports", "users", "files")] == [3, 2, 1, 1]
+        assert found["processes"]["items"][0] == {"name": "nc", "pid": "99", "since": day(5).isoformat()}
+        summary = await api.data(f"{HOSTS}/001", as_of=day(2))
+        assert (summary["os"]["hostname"], summary["hardware"], summary["counts"]["users"]) == ("h1", None, 1)
+        api.store.db.execute("UPDATE progress SET kept_since = ?", (moment_of(day(4)),))
+        assert await api.error(f"{HOSTS}/001", as_of=day(2)) == 1412
+        assert not (await api.data(f"{HOSTS}/001/changes", from_=day(2)))["is_complete"]
+
+
+@played
+async def test_rights_hold_for_each_agent_and_kind(tmp_path: Path) -> None:
+    async with host_api(tmp_path) as api:
+        policy = {"actions": ["syscollector:read"], "resources": ["agent:group:blue"], "effect": "allow"}
+        token = await api.node.user_with("blue", policy)
+        for path in (HOSTS, "/experimental/syscollector/packages"):
+            assert await api.lines(path, "agent_id", token=token) == ["001", "001"]
+        values = await api.data(f"{HOSTS}/values", token)
+        assert values["total_hosts"] == 1 and {each["hosts"] for each in values["affected_items"]} == {1}
+        assert "files" not in (await api.data(f"{HOSTS}/001", token))["counts"]
+        assert "files" not in await api.lines(f"{HOSTS}/001/changes", "kind", token=token)
+        assert (await api.data(f"{HOSTS}/001/moment", token, at="2025-03-05T08:30"))["files"]["total"] == 0
+        for end, query in (
+            ("", {"kind": "files"}),
+            ("/001/items", {"kind": "files"}),
+            ("/001/diff", {"kinds": "files"}),
+            ("/001/diff", {"other": "002"}),
+        ):
+            assert await api.error(HOSTS + end, 403, token, **query) == 4000
+        assert await api.items("/experimental/syscollector/os", token=await api.node.user_with("none")) == []
+
+
+@played
+async def test_limits_of_size_and_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    began, interrupted = threading.Event(), threading.Event()
+
+    def count_for_long(hosts: HostReader) -> None:
+        began.set()
+        with pytest.raises(sqlite3.OperationalError, match="interrupted"):
+            hosts.db.execute(
+                "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1e8) SELECT max(i) FROM n"
+            )
+        interrupted.set()
+
+    async with host_api(tmp_path) as api:
+        reading = start(api.node.application.api.hosts.read(count_for_long, is_fleet=True), name="long")
+        await asyncio.to_thread(began.wait, 60)
+        reading.cancel()
+        assert await asyncio.to_thread(interrupted.wait, 60)
+        monkeypatch.setattr(host_states_serve, "MAX_RESULT_BYTES", 10_000)
+        for number in range(20):
+            api.store.put(1, FILES, path=f"/{number}" + "x" * 900)
+        assert await api.error("/syscheck/001") == 1405
+        assert len(await api.items("/syscheck/001", limit=2)) == 2
