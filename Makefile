@@ -6,7 +6,13 @@ KEEP ?=
 SIMULATIONS ?= 2000
 # Real log lines, where the reference data lies beside the checkout; else the demo makes its own.
 DEMO_LOG := $(wildcard ../shared/logs/OpenSSH_2k.log)
+# Debian releases that get packages, and those of them with the compiled form. QUICK=1 compresses less.
+RELEASES ?= 12 13
+COMPILED ?= $(RELEASES)
+# dpkg orders builds of the same version by this number.
+REVISION ?= $(shell git rev-list --count HEAD 2>/dev/null || echo 1)
 
+.PHONY: wheels debs packages test-packages
 .PHONY: help demo test test-peers chaos losses check format deps lock clean bench-analysis bench-sigma bench-history compiled test-compiled bench-compiled
 
 help:
@@ -22,6 +28,8 @@ help:
 	@echo "make bench-history   searches, disk and costs of the history; SCALE=0.1 is smaller, CHDB=PYTHON adds ClickHouse"
 	@echo "make compiled      the analysis as native code in build/compiled, and a wheel of it in dist; needs a C compiler"
 	@echo "make test-compiled, make bench-compiled   the tests of the analysis, and its benchmark, on that form"
+	@echo "make packages      wheels, Debian packages and the container image in dist (as root); parts: make wheels, make debs"
+	@echo "make test-packages   installs them on Debian 12 and 13 with systemd, by docs/install.md (as root)"
 	@echo "make deps          Debian packages for the balancer part (as root)"
 	@echo "make lock          renews requirements.lock from pyproject.toml"
 
@@ -73,6 +81,22 @@ test-compiled: .venv/.installed
 bench-compiled: .venv/.installed
 	@$(PYTHON) scripts/compiled_form.py
 	@PYTHONPATH=$(CURDIR)/build/compiled $(PYTHON) -m benchmarks.analysis
+
+wheels: .venv/.installed
+	@rm -f dist/garrison*.whl dist/garrison-*.tar.gz
+	@$(PYTHON) -m scripts.packages.wheels dist
+
+debs: $(RELEASES:%=debs-%)
+
+debs-%: wheels
+	@GARRISON_COMPILE=$(if $(filter $*,$(COMPILED)),1) scripts/packages/debian $* dist/garrison-*.tar.gz dist/debian$* \
+	  --revision $(REVISION) $(if $(QUICK),--quick)
+
+packages: debs debs-13
+	@scripts/packages/image deploy/container/Containerfile localhost/garrison dist/garrison-image.tar
+
+test-packages: packages
+	@$(PYTHON) -m pytest -rs --timeout 3600 tests/packages/installed
 
 format: .venv/.installed
 	@$(PYTHON) -m ruff format src tests

@@ -13,21 +13,22 @@ from pathlib import Path
 
 import pytest
 
+from garrison.demo.sample import ssh_lines
+
 ROOT = Path(__file__).resolve().parents[2]
 HAS_COMPILER = any(map(shutil.which, ("cc", "gcc", "clang")))
 HAS_HEADERS = (Path(sysconfig.get_path("include")) / "Python.h").exists()
 
 JUDGE = """
-import json
+import json, sys
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
 from garrison.analysis.load import load_folder
 from garrison.analysis.run import Analyzer, build_form
-from garrison.demo.sample import ssh_lines
 from garrison.ruleset import FOLDER
 
 analyzer = Analyzer(compile_program(load_folder(FOLDER)), host_name=b"gate")
-verdicts = [analyzer.analyze(Arrival("1", b"/var/log/auth.log", line.encode(), 1e9)) for line in ssh_lines()]
+verdicts = [analyzer.analyze(Arrival("1", b"/var/log/auth.log", line.encode(), 1e9)) for line in json.load(sys.stdin)]
 print(json.dumps([build_form(), [(v.rule.id, v.description.decode(), v.fired_times) for v in verdicts if v and v.rule]]))
 """
 
@@ -53,7 +54,12 @@ def test_the_compiled_wheel_judges_as_the_sources_do(tmp_path: Path) -> None:
 def _judge(package: Path) -> tuple[str, list[object]]:
     environment = os.environ | {"PYTHONPATH": str(package)}
     done = subprocess.run(
-        [sys.executable, "-c", JUDGE], env=environment, capture_output=True, check=True, text=True
+        [sys.executable, "-c", JUDGE],
+        input=json.dumps(list(ssh_lines())),
+        env=environment,
+        capture_output=True,
+        check=True,
+        text=True,
     )
     form, verdicts = json.loads(done.stdout)
     return form, verdicts

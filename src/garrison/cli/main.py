@@ -188,6 +188,20 @@ SUBCOMMANDS: dict[str, Subcommand] = {
 }
 
 
+class _PrintVersion(argparse.Action):
+    """Imports the analysis only on request, because only the loaded module knows its form."""
+
+    def __call__(self, parser: argparse.ArgumentParser, *_: object, **__: object) -> None:
+        import platform
+
+        from garrison.analysis.run import build_form
+
+        print(
+            f"garrison {version.GARRISON} ({build_form()}, Python {platform.python_version()}, {platform.machine()})"
+        )
+        parser.exit()
+
+
 def make_parser() -> argparse.ArgumentParser:
     """Return the parser with all subcommands."""
     parser = CommandParser(
@@ -196,7 +210,12 @@ def make_parser() -> argparse.ArgumentParser:
         epilog="garrison help COMMAND describes one command.",
         allow_abbrev=False,
     )
-    parser.add_argument("--version", action="version", version=f"garrison {version.GARRISON}")
+    parser.add_argument(
+        "--version",
+        action=_PrintVersion,
+        nargs=0,
+        help="show the version, and whether the analysis is compiled",
+    )
     parser.set_defaults(root_parser=parser)
     add_target_options(parser, "outer_")
     add_subcommands(parser, SUBCOMMANDS, "command")

@@ -28,9 +28,37 @@ class SubcommandModule(Protocol):
 
 def lazy_subcommand(help_text: str, load: Callable[[], SubcommandModule]) -> Subcommand:
     """Return a subcommand whose module is imported on use, because a short request needs few of a node's modules."""
+
+    def module() -> SubcommandModule:
+        try:
+            return load()
+        except ModuleNotFoundError as error:
+            return AbsentCommand(error.name or "")
+
     return Subcommand(
-        help_text, lambda parser: load().add_arguments(parser), lambda options: load().run(options)
+        help_text, lambda parser: module().add_arguments(parser), lambda options: module().run(options)
     )
+
+
+class AbsentCommand:
+    """Stands for a command that this installation lacks. It takes any arguments and names the missing package."""
+
+    def __init__(self, module: str) -> None:
+        if module in ("garrison.bench", "garrison.demo"):
+            self._text = "This command is not part of a server. It needs the wheel garrison_tools: see docs/install.md."
+        else:
+            self._text = (
+                f"This command needs the module {module}. On Debian, install the package garrison-manager."
+            )
+
+    def add_arguments(self, parser: argparse.ArgumentParser, /) -> None:
+        parser.epilog = self._text
+        parser.add_argument("words", nargs="*", help=argparse.SUPPRESS)
+        parser.prefix_chars = "\0"  # no word is an option
+
+    def run(self, options: argparse.Namespace, /) -> int:
+        print(f"ERROR: {self._text}", file=sys.stderr)
+        return 1
 
 
 class CommandParser(argparse.ArgumentParser):

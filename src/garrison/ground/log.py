@@ -9,14 +9,17 @@ Source: spec/agent-channel.md 2.10 and 9.2, spec/cluster.md 8. Local time.
 from __future__ import annotations
 
 import logging
+import os
 import sys
 from collections import Counter
 from collections.abc import Container
 from pathlib import Path
+from typing import TextIO
 
 from garrison.ground.log_file import LogFile
 
 _LEVEL_WORDS = {"WARN": "WARNING", "FATAL": "CRITICAL"}
+_PRIORITIES = {logging.CRITICAL: 2, logging.ERROR: 3, logging.WARNING: 4, logging.DEBUG: 7}
 
 
 FOREIGN_BYTES = frozenset(map(chr, range(0xDC80, 0xDD00)))
@@ -102,9 +105,25 @@ def add_file(logger: logging.Logger, path: Path, formatter: logging.Formatter) -
     logger.addHandler(handler)
 
 
+class JournalStream(logging.StreamHandler[TextIO]):
+    """Begins each line with its priority, so that `journalctl --priority` works. Source: sd-daemon(3)."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        prefix = f"<{_PRIORITIES.get(record.levelno, 6)}>"
+        return prefix + super().format(record).replace("\n", "\n" + prefix)
+
+
+def _is_stderr_the_journal() -> bool:
+    """The variable alone proves nothing, because a child with another standard error inherits it."""
+    if not (journal := os.environ.get("JOURNAL_STREAM")):
+        return False
+    found = os.fstat(2)
+    return journal == f"{found.st_dev}:{found.st_ino}"
+
+
 def add_stderr(logger: logging.Logger, formatter: logging.Formatter) -> None:
     """Let `logger` write to standard error."""
-    handler = logging.StreamHandler(sys.stderr)
+    handler = JournalStream(sys.stderr) if _is_stderr_the_journal() else logging.StreamHandler(sys.stderr)
     handler.setFormatter(formatter)
     logger.addHandler(handler)
 

@@ -18,6 +18,7 @@ from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import GarrisonError
 from garrison.ground.garbage import collect_rarely
+from garrison.ground.systemd import UnitState, reporting
 from garrison.ground.tasks import Stop, TaskSet, every, first_of, pause
 from garrison.node.assemble import Node
 from garrison.node.formats_store import claim_formats
@@ -76,14 +77,29 @@ async def serve(home: Home, clock: Clock, entropy: Entropy) -> int:
     if node.plan.warning:
         log.warning("%s", node.plan.warning)
     _listen_to_signals(node.stop)
+    began = clock.monotonic()
     try:
-        await _run_parts(node, clock)
+        async with reporting(clock, lambda: _unit_state(node, clock.monotonic() - began)):
+            await _run_parts(node, clock)
     except GarrisonError as error:
         return _failed(error)
     node.event_counts.end()
     node.event_journals.end(has_all_events=node.acceptor_pool is None or node.acceptor_pool.is_handed_on())
     log.info("Ended.")
     return RESTART if node.restart_requested else 0
+
+
+def _unit_state(node: Node, uptime_s: float) -> UnitState:
+    """A new member counts as started while it waits for the others, because operators start one after the other."""
+    if node.stop.is_set():
+        return UnitState(False, "Writing the remaining alerts")
+    master, members = node.lease.holder(), node.membership.current()
+    if not master and len(members) > 1:
+        is_started = node.is_ready or (not node.registry.has_view and uptime_s > ALONE_AFTER_S)
+        return UnitState(is_started, f"No master: waiting for a majority of {', '.join(members)}")
+    if not node.is_ready:
+        return UnitState(False, "Loading the data of the cluster")
+    return UnitState(True, f"Running; the master is {master or 'away'}")
 
 
 def _failed(error: GarrisonError) -> int:

@@ -47,7 +47,7 @@ def test_signals(tmp_path: Path) -> None:
                 if process.returncode is None:
                     process.kill()
             assert process.returncode == 0
-            assert output == b""
+            assert output == (tmp_path / "logs/ossec.log").read_bytes()
             await until(lambda: node.messages[-1] == control.SHUTDOWN)
 
     asyncio.run(play())

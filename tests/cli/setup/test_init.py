@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import os
 import subprocess
 from pathlib import Path
@@ -277,3 +278,37 @@ def test_former_files_of_the_starter_ruleset_are_deleted_and_others_kept(tmp_pat
     assert init_manager(home, "--force") == 0
     assert not (rules / "0100-sshd.xml").exists()
     assert (rules / "0095-sshd_rules.xml").exists()
+
+
+def test_secrets_come_from_standard_input(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sys.stdin", io.StringIO(f"{KEY}\r\nsecret"))
+    assert main(["init", "manager", "--home", str(tmp_path), "--key-file", "-", "--password-file", "-"]) == 0
+    assert f"<key>{KEY}</key>" in (tmp_path / "etc/ossec.conf").read_text()
+    assert (tmp_path / "etc/authd.pass").read_text() == "secret\n"
+
+
+@pytest.mark.parametrize(
+    ("content", "reason"), [(None, "No such file"), (b"\n", "the line is empty"), (b"\xff", "not a text")]
+)
+def test_a_wrong_secret_file_is_named(
+    content: bytes | None, reason: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    if content is not None:
+        (tmp_path / "secret").write_bytes(content)
+    with pytest.raises(SystemExit):
+        init_manager(tmp_path / "m", "--password-file", str(tmp_path / "secret"))
+    assert f"--password-file: {tmp_path}/secret: {reason}" in capsys.readouterr().err
+    assert not (tmp_path / "m").exists()
+
+
+def test_refresh_renews_only_tools_and_starter_rules(tmp_path: Path) -> None:
+    refresh = ["init", "refresh", "--home", str(tmp_path)]
+    assert main(refresh) == 1 and not list(tmp_path.iterdir())
+    assert init_manager(tmp_path) == 0
+    ours = [tmp_path / "bin/agent_control", next(tmp_path.glob("ruleset/rules/*.xml"))]
+    theirs = [tmp_path / name for name in ("etc/ossec.conf", "etc/authd.pass", "ruleset/rules/own.xml")]
+    for path in ours + theirs:
+        with path.open("a") as file:
+            file.write("<!-- edited -->")
+    assert main(refresh) == 0
+    assert [path for path in ours + theirs if "<!-- edited -->" in path.read_text()] == theirs

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import logging
+import os
 import signal
 import sys
 from pathlib import Path
@@ -16,6 +18,8 @@ from garrison.agent.serve import serve
 from garrison.cluster.control.client import find_home
 from garrison.ground.clock import SystemClock
 from garrison.ground.entropy import SystemEntropy
+from garrison.ground.log import OssecFormatter, add_stderr
+from garrison.ground.systemd import UnitState, reporting
 from garrison.ground.tasks import Stop
 
 
@@ -30,6 +34,8 @@ def run(arguments: argparse.Namespace) -> int:
     if not (home / "etc").is_dir():
         print(f"agent: {home} is not a home folder: it has no etc/", file=sys.stderr)
         return 1
+    if "GARRISON_BACKGROUND" not in os.environ:
+        add_stderr(logging.getLogger("garrison"), OssecFormatter("wazuh-agentd"))
     return asyncio.run(_serve(home))
 
 
@@ -39,4 +45,9 @@ async def _serve(home: Path) -> int:
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
     loop.add_signal_handler(signal.SIGHUP, reload.set)
-    return await serve(home, SystemClock(), SystemEntropy(), stop, reload=reload)
+    # Children must not inherit the socket, because journalctl would report to it too.
+    environment = {"NOTIFY_SOCKET": os.environ.pop("NOTIFY_SOCKET", "")}
+    clock = SystemClock()
+    # `serve` checks the configuration before its first wait, so an agent with a fault never reports that it is ready.
+    async with reporting(clock, lambda: UnitState(True, "Running"), environment):
+        return await serve(home, clock, SystemEntropy(), stop, reload=reload)

@@ -10,6 +10,7 @@ import json
 import os
 import shlex
 import sys
+from contextlib import nullcontext
 from importlib import resources
 from pathlib import Path
 
@@ -23,11 +24,13 @@ from garrison.cluster.control.client import NotRunning
 from garrison.cluster.keys.placement_load import outward_address
 from garrison.config import template
 from garrison.config.home import AGENT_FOLDERS, NODE_FOLDERS, Home
+from garrison.config.load import load_kind
 from garrison.config.model import ManagerConfig
 from garrison.config.parse import parse_agent, parse_manager
 from garrison.config.sections.cluster import EVERYWHERE
 from garrison.config.sections.default_logs import JOURNALD, default_logs
 from garrison.enrollment.password_store import make_password
+from garrison.ground import version
 from garrison.ground.errors import ConfigError, Fault, Refused, StoreError
 from garrison.ground.files import write_atomic
 from garrison.ruleset import FORMER_NAMES
@@ -43,6 +46,9 @@ NODE_TOOLS = {
     "wazuh-logtest": "logtest",
 }
 AGENT_TOOLS = {"agent-auth": "agent_auth", "garrison-control": "control", "wazuh-control": "control"}
+
+MAX_SECRET_LINE = 2048
+"""Characters. Halved, a long password is cut; doubled, more of a wrong file is read before it is refused."""
 
 AGENT_CONF = "<agent_config>\n\n  <!-- Shared agent configuration here -->\n\n</agent_config>\n"
 
@@ -66,7 +72,7 @@ exec {python} -m garrison.cli.{module} "$@"
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options of `garrison init`."""
-    kinds = parser.add_subparsers(dest="kind", required=True, metavar="{manager,agent}")
+    kinds = parser.add_subparsers(dest="kind", required=True, metavar="{manager,agent,refresh}")
     node = kinds.add_parser(
         "manager",
         help="create the home folder of a manager node",
@@ -89,6 +95,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--key",
         help="cluster key, the same on all nodes: 32 letters and digits, such as from: openssl rand -hex 16",
     )
+    _add_secret_file(proof, "key")
     proof.add_argument(
         "--identity", metavar="FILE", help="identity from `garrison cluster issue`, instead of the key"
     )
@@ -117,6 +124,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     secret = node.add_mutually_exclusive_group()
     secret.add_argument("--password", help="password for the enrollment of agents (default: a new one)")
+    _add_secret_file(secret, "password")
     secret.add_argument(
         "--no-password", action="store_true", help="let anybody who reaches the enrollment port enroll agents"
     )
@@ -161,7 +169,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="manager that enrolls the agent (default: those of --manager)",
     )
     agent.add_argument("--enroll-port", default="1515", help="its enrollment port (default: %(default)s)")
-    agent.add_argument("--password", help="enrollment password, stored in etc/authd.pass")
+    secret = agent.add_mutually_exclusive_group()
+    secret.add_argument("--password", help="enrollment password, stored in etc/authd.pass")
+    _add_secret_file(secret, "password")
     agent.add_argument(
         "--manager-ca",
         metavar="FILE",
@@ -184,11 +194,43 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="time between keepalives (default: %(default)s)",
     )
     agent.add_argument("--force", action="store_true", help="overwrite an existing configuration")
+    refresh = kinds.add_parser(
+        "refresh",
+        help="renew the tools and the starter ruleset of a home folder after an upgrade",
+        description="Renew the tools and the starter ruleset of a home folder. Configuration and data stay unchanged.",
+    )
+    refresh.add_argument("--home", required=True, help="the home folder of a node or an agent")
+
+
+def _add_secret_file(group: argparse._MutuallyExclusiveGroup, secret: str) -> None:
+    group.add_argument(
+        f"--{secret}-file",
+        dest=secret,
+        type=_read_secret,
+        metavar="FILE",
+        help=f"read the {secret} from the first line of FILE, so that the list of processes does not show it; "
+        "- is the next line of standard input",
+    )
+
+
+def _read_secret(name: str) -> str:
+    try:
+        with nullcontext(sys.stdin) if name == "-" else Path(name).open(encoding="utf-8") as file:
+            line = file.readline(MAX_SECRET_LINE).rstrip("\r\n")
+    except OSError as error:
+        raise argparse.ArgumentTypeError(f"{name}: {error.strerror}") from error
+    except UnicodeDecodeError as error:
+        raise argparse.ArgumentTypeError(f"{name}: not a text in UTF-8") from error
+    if not line:
+        raise argparse.ArgumentTypeError(f"{'standard input' if name == '-' else name}: the line is empty")
+    return line
 
 
 def run(arguments: argparse.Namespace) -> int:
     """Create the folder; return 0 on success, or print every error, write nothing and return 1."""
     home = Home(Path(arguments.home).resolve())
+    if arguments.kind == "refresh":
+        return _refresh(home)
     former = None
     if arguments.kind == "manager" and arguments.from_home:
         try:
@@ -224,6 +266,21 @@ def run(arguments: argparse.Namespace) -> int:
     for line in [*_summary_lines(home, arguments), *about_password]:
         print(line)
     return 0 if former is None else _take_former(home, former, Path(arguments.from_home))
+
+
+def _refresh(home: Home) -> int:
+    """Write the files that belong to this version; return the exit status."""
+    try:
+        if load_kind(home.root) == "agent":
+            _lay_out(home, AGENT_FOLDERS, AGENT_TOOLS)
+        else:
+            _lay_out(home, NODE_FOLDERS, NODE_TOOLS)
+            _copy_ruleset(home)
+    except (ConfigError, StoreError, OSError) as failure:
+        print(f"ERROR: {failure}", file=sys.stderr)
+        return 1
+    print(f"Refreshed {home.root} for Garrison {version.GARRISON}.")
+    return 0
 
 
 def _take_former(home: Home, former: FormerManager, source: Path) -> int:
@@ -433,8 +490,9 @@ def _lay_out(home: Home, folders: list[str], tools: dict[str, str]) -> None:
     _make_folder(home.root)
     for folder in folders:
         _make_folder(home.root / folder)
+    python = os.environ.get("GARRISON_LAUNCHER", sys.executable)  # see deploy/debian/launcher
     for tool, module in tools.items():
-        launcher = LAUNCHER.format(tool=tool, python=shlex.quote(sys.executable), module=module)
+        launcher = LAUNCHER.format(tool=tool, python=shlex.quote(python), module=module)
         write_atomic(home.bin / tool, launcher.encode(), 0o750)
 
 

@@ -112,7 +112,8 @@ def run(options: argparse.Namespace) -> int:
         return convert.add(options) if options.kind == "convert" else convert.update(options)
     except ModuleNotFoundError as error:
         print(
-            f"ERROR: The conversion needs pySigma: pip install 'garrison[sigma]' ({error})", file=sys.stderr
+            f"ERROR: The conversion needs pySigma: install the extra garrison[sigma] as docs/install.md says ({error})",
+            file=sys.stderr,
         )
         return 2
     except (GarrisonError, OSError) as error:

@@ -1,0 +1,21 @@
+# At least 32 random characters. The secret stays on the controller, and an agent's host gets only the password.
+garrison_secret: ""
+garrison_key: "{{ (('key:' ~ garrison_secret) | hash('sha256'))[:32] }}"
+garrison_password: "{{ (('password:' ~ garrison_secret) | hash('sha256'))[:32] }}"
+
+# The folder on the controller with one version of the packages for this host.
+garrison_packages: "{{ role_path }}/../../../../dist/debian{{ ansible_facts.distribution_major_version }}"
+
+# The following values apply when the role creates a home folder. It never overwrites a configuration.
+# Nodes and agents reach a manager at its `garrison_address`, or else at the address that Ansible uses.
+garrison_nodes: >-
+  {% for name in groups.garrison_managers -%}
+  {{ hostvars[name].garrison_address | default(hostvars[name].ansible_host) | default(name) }}
+  {{- '' if loop.last else ',' }}
+  {%- endfor %}
+garrison_node_name: "{{ inventory_hostname | regex_replace('[^A-Za-z0-9_-]', '-') }}"
+# A node refuses an agent that has the node's own host name.
+garrison_agent_name: "{{ inventory_hostname }}{{ '-agent' if 'garrison_managers' in group_names else '' }}"
+# Further options of `garrison init`, such as [--console-port, "443"].
+garrison_manager_options: []
+garrison_agent_options: []

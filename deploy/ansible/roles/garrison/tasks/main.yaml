@@ -1,0 +1,51 @@
+- name: Check the secret
+  ansible.builtin.assert:
+    that: garrison_secret | string | length >= 32
+    fail_msg: "garrison_secret needs at least 32 characters, such as from: openssl rand -hex 32"
+    quiet: true
+
+- name: Check the packages on the controller
+  ansible.builtin.assert:
+    that: query('ansible.builtin.fileglob', garrison_package_files) | length == 1
+    fail_msg: "{{ garrison_package_files }} must match one file: run make packages, or set garrison_packages"
+    quiet: true
+  loop: "{{ garrison_package_names }}"
+
+- name: Copy the packages
+  ansible.builtin.copy:
+    src: "{{ lookup('ansible.builtin.fileglob', garrison_package_files) }}"
+    dest: /var/cache/garrison-{{ item }}.deb
+    mode: "0644"
+  loop: "{{ garrison_package_names }}"
+
+# The module `apt` checks each file alone, so it cannot upgrade packages that need each other's exact version.
+- name: Install the packages
+  ansible.builtin.command:
+    cmd: apt-get install -y -o DPkg::Lock::Timeout=120 {% for name in garrison_package_names %} /var/cache/garrison-{{ name }}.deb{% endfor %}
+  environment: {DEBIAN_FRONTEND: noninteractive, LC_ALL: C}
+  register: garrison_installation
+  changed_when: "'Setting up garrison-' in garrison_installation.stdout"
+
+- name: Set up the manager
+  ansible.builtin.include_tasks: service.yaml
+  when: "'manager' in garrison_kinds"
+  vars:
+    garrison_kind: manager
+    garrison_home: /var/lib/garrison
+    garrison_input: "{{ garrison_key }}\n{{ garrison_password }}"
+    garrison_options: >-
+      {{ ['--key-file=-', '--password-file=-', '--node-name', garrison_node_name, '--nodes', garrison_nodes]
+         + garrison_manager_options }}
+
+- name: Set up the agent
+  ansible.builtin.include_tasks: service.yaml
+  when: "'agent' in garrison_kinds"
+  vars:
+    garrison_kind: agent
+    garrison_home: /var/lib/garrison-agent
+    garrison_input: "{{ garrison_password }}"
+    # Each agent has its own order of the managers, so that the agents spread over them.
+    garrison_options: >-
+      {{ ['--password-file=-', '--name', garrison_agent_name]
+         + garrison_nodes.split(',') | shuffle(seed=inventory_hostname) | map('regex_replace', '^', '--manager=') | list
+         + garrison_agent_options }}

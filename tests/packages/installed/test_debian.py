@@ -1,0 +1,164 @@
+"""The packages and their services on one machine of each release."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.packages.installed.guide import active_agents, blocks, failed_login, has_alert
+from tests.packages.installed.machines import ROOT, SCRIPTS, Machine, booted, run
+
+FORMER_RELEASE = "b432349"
+HOMES = {"garrison-manager": "/var/lib/garrison", "garrison-agent": "/var/lib/garrison-agent"}
+SET_UP = """
+garrison init manager --home /var/lib/garrison --nodes 10.0.0.1 --key $(openssl rand -hex 16) --password secret --console-port 443
+garrison init agent --home /var/lib/garrison-agent --manager 10.0.0.1 --name web --password secret --log journald --log /root/private.log
+install -m 600 /dev/null /root/private.log
+systemctl start garrison-manager
+systemctl start garrison-agent
+"""
+
+
+@pytest.fixture(scope="module", params=["12", "13"])
+def release(request: pytest.FixtureRequest) -> str:
+    return request.param
+
+
+@pytest.fixture(scope="module")
+def machine(release: str) -> Iterator[Machine]:
+    with booted(f"debian{release}") as (machine,):
+        machine.sh(f"apt-get install -y /mnt/dist/debian{release}/*.deb" + SET_UP)
+        machine.wait(active_agents(1))
+        yield machine
+
+
+def main_pid(machine: Machine, unit: str) -> int:
+    return int(machine.sh(f"systemctl show --value -p MainPID {unit}"))
+
+
+@pytest.mark.parametrize("unit", HOMES)
+def test_the_service_is_confined(machine: Machine, unit: str) -> None:
+    print(machine.sh(f"systemd-analyze security --threshold 29 {unit}").splitlines()[-1])
+    assert machine.sh(f"systemd-analyze verify --man=no {unit}.service") == ""
+    pid = main_pid(machine, unit)
+    status = machine.sh(f"cat /proc/{pid}/status")
+    assert "Uid:\t0" not in status and "Seccomp:\t2" in status
+    for folder in ("/etc", f"{HOMES[unit]}/bin"):
+        assert "Read-only" in machine.sh(f"! nsenter -m -t {pid} touch {folder}/new")
+
+
+def test_low_ports_private_logs_and_child_processes_work(machine: Machine) -> None:
+    assert "Garrison" in machine.wait("curl -fsSkL https://10.0.0.1")
+    machine.sh("echo 'Dec 25 10:00:00 web sshd[9]: Invalid user eve from 192.0.2.7 port 1' >>private.log")
+    machine.wait(has_alert("192.0.2.7"))
+    machine.sh(
+        "printf 'garrison.acceptors=1\ngarrison.analyzers=1\n' >/etc/garrison/local_internal_options.conf"
+    )
+    machine.sh("systemctl restart garrison-manager; " + failed_login("192.0.2.8"))
+    machine.wait(has_alert("192.0.2.8"))
+    assert not re.findall(
+        r".*(?:Traceback|not permitted|Permission denied|Read-only).*",
+        machine.sh("cat /var/log/garrison*/ossec.log"),
+    )
+
+
+def test_commands_of_root_leave_no_files_of_root(machine: Machine) -> None:
+    machine.sh(
+        "/var/lib/garrison/bin/agent_groups -a -g web -q; garrison backup saved.tar.gz; garrison restore saved.tar.gz"
+    )
+    assert machine.sh("find /var/lib/garrison* -user root ! -name local_internal_options.conf") == ""
+    assert "root" in machine.sh("cd /; ! runuser -u nobody garrison cluster status")
+
+
+def test_manuals_and_completion_are_installed(machine: Machine) -> None:
+    machine.sh("zgrep drain /usr/share/man/man1/garrison-cluster.1.gz")
+    machine.sh(". /usr/share/bash-completion/completions/garrison; complete -p garrison")
+    assert re.search("plain|compiled", machine.sh("garrison --version"))
+    assert "garrison_tools" in machine.sh("! garrison demo")
+    assert machine.sh("dpkg --verify garrison-common garrison-manager garrison-agent") == ""
+
+
+@pytest.mark.parametrize("unit", HOMES)
+def test_a_faulty_configuration_fails_a_reload_and_a_start(machine: Machine, unit: str) -> None:
+    conf, control = f"{HOMES[unit]}/etc/ossec.conf", f"{HOMES[unit]}/bin/garrison-control"
+    pid = main_pid(machine, unit)
+    machine.sh(f"systemctl reload {unit}; {control} status")
+    machine.sh(f"echo '<open>' >>{conf}; ! systemctl reload {unit}")
+    assert main_pid(machine, unit) == pid
+    machine.sh(f"! systemctl restart {unit}")
+    machine.wait(f"journalctl -u {unit} --priority crit | grep ossec.conf:")
+    machine.sh(f"{control} stop; sed -i '$d' {conf}; {control} start; systemctl is-active {unit}")
+
+
+def test_the_watchdog_restarts_services_that_hang(machine: Machine) -> None:
+    pids = {unit: main_pid(machine, unit) for unit in HOMES}
+    for pid in pids.values():
+        machine.sh(f"kill -STOP {pid}")
+    for unit, pid in pids.items():
+        machine.wait(
+            f"journalctl -u {unit} | grep 'Watchdog timeout'; test ! -e /proc/{pid}; systemctl is-active {unit}"
+        )
+    machine.sh(failed_login("192.0.2.9"))
+    machine.wait(has_alert("192.0.2.9"))
+
+
+def test_the_guide_gives_the_agent_rights_on_the_firewall(machine: Machine) -> None:
+    commands, settings = blocks("The services")
+    folder = "/etc/systemd/system/garrison-agent.service.d"
+    machine.sh(f"{commands}mkdir {folder}; echo '{settings}' >{folder}/override.conf")
+    machine.sh("systemctl daemon-reload; systemctl restart garrison-agent")
+    machine.sh(f"grep -P 'CapAmb:\t0+83004' /proc/{main_pid(machine, 'garrison-agent')}/status")
+
+
+def test_upgrade_reboot_remove_and_purge(release: str, tmp_path: Path) -> None:
+    former = f"build/{FORMER_RELEASE}/debian{release}"
+    run("git", "-C", ROOT, "archive", "--prefix=garrison/", "-o", tmp_path / "former.tar", FORMER_RELEASE)
+    run(
+        SCRIPTS / "debian",
+        release,
+        tmp_path / "former.tar",
+        ROOT / former,
+        "--revision=0",
+        "--quick",
+        "--no-manuals",
+    )
+    install = f"apt-get install -y /mnt/dist/debian{release}/*.deb"
+    kept = "cat /etc/garrison{,-agent}/{ossec.conf,client.keys}"
+    with booted(f"debian{release}") as (machine,):
+        machine.sh(f"apt-get install -y /mnt/{former}/*.deb")
+        # 0.2.0 does not report to systemd. The upgrade replaces these units.
+        machine.sh(
+            "sed -i 's/=notify/=exec/; /^Watchdog/d' /usr/lib/systemd/system/garrison-*; systemctl daemon-reload"
+            + SET_UP
+        )
+        machine.wait(active_agents(1))
+        machine.sh(failed_login("192.0.2.1"))
+        machine.wait(has_alert("192.0.2.1"))
+        machine.sh(
+            "echo '<!-- edited -->' | tee -a /etc/garrison/ossec.conf /var/lib/garrison/ruleset/rules/*sshd.xml"
+        )
+        before = machine.sh(kept)
+
+        def check(address: str) -> None:
+            machine.sh("systemctl is-active garrison-manager; systemctl is-active garrison-agent")
+            machine.sh(failed_login(address))
+            machine.wait(has_alert(address) + "\n" + has_alert("192.0.2.1"))
+            assert machine.sh(kept) == before
+
+        machine.sh(install)
+        check("192.0.2.2")
+        machine.sh("! grep -r -e '-- edited --' /var/lib/garrison/ruleset")
+        machine.reboot()
+        check("192.0.2.3")
+        machine.sh(f"dpkg -i /mnt/dist/debian{release}/garrison-common*.deb")
+        check("192.0.2.4")
+        machine.sh(
+            "apt-get remove -y garrison-common; test ! -e /usr/lib/garrison; ! pgrep -u garrison,garrison-agent"
+        )
+        machine.sh(install)
+        check("192.0.2.5")
+        machine.sh("apt-get purge -y 'garrison-*'")
+        assert machine.sh("find /etc /usr /var /dev/shm -name '*garrison*'") == ""

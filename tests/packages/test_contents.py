@@ -1,0 +1,59 @@
+"""The contents of the wheels, and the libraries of the Debian packages."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from scripts.packages import wheels
+from scripts.packages.debs import MANAGER_ONLY, ROOT
+from scripts.packages.locked import locked, server_libraries
+
+from garrison.ground.version import GARRISON
+
+
+def files(package: Path) -> set[Path]:
+    return {
+        path.relative_to(package)
+        for path in package.rglob("*")
+        if path.is_file() and "__pycache__" not in path.parts
+    }
+
+
+def test_two_wheels_have_all_files_and_the_server_names_the_other(tmp_path: Path) -> None:
+    def garrison(*words: str) -> tuple[int, str]:
+        command = [sys.executable, "-m", "garrison.cli.main", *words]
+        done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
+        return done.returncode, done.stdout + done.stderr
+
+    wheels.build(tmp_path)
+    server, tools = sorted(tmp_path.glob("*.whl"))
+    shutil.unpack_archive(server, tmp_path, "zip")
+    assert garrison("--version")[1].startswith(f"garrison {GARRISON} (plain, Python 3.")
+    for words in (["demo", "--keep"], ["bench", "steady", "--agents", "5"]):
+        status, text = garrison(*words)
+        assert status == 1 and "needs the wheel garrison_tools" in text
+    shutil.unpack_archive(tools, tmp_path, "zip")
+    assert files(tmp_path / "garrison") == files(ROOT / "src/garrison")
+
+
+def test_a_server_gets_indirect_libraries_but_none_for_development() -> None:
+    entries = locked(ROOT, server_libraries(ROOT))
+    assert {"pycparser", *MANAGER_ONLY} <= entries.keys()
+    assert not {"pytest", "playwright", "greenlet"} & entries.keys()
+    assert all("--hash=sha256:" in text for text in entries.values())
+    with pytest.raises(SystemExit, match="lacks unknown"):
+        locked(ROOT, ["unknown"])
+
+
+def test_an_agent_needs_no_library_of_the_managers_package() -> None:
+    modules = ", ".join(
+        f"garrison.cli.{name}" for name in ("main", "setup.init", "run.agent_serve", "control", "agent_auth")
+    )
+    loaded = subprocess.check_output(
+        [sys.executable, "-c", f"import sys, {modules}; print(*sys.modules)"], text=True
+    )
+    assert not MANAGER_ONLY & set(loaded.split())
