@@ -109,7 +109,7 @@ class ReaderLocale:
 def moment_of(at: datetime | float | str | None) -> datetime | None:
     """Return the moment of a datetime, an ISO text, or seconds since 1970.
 
-    The result is None for None, and for the far future, which means "always".
+    The result is None for None, for times before 1970, and for the far future, which means "always".
     """
     if isinstance(at, str):
         try:
@@ -118,6 +118,21 @@ def moment_of(at: datetime | float | str | None) -> datetime | None:
             return None
     if isinstance(at, int | float):
         at = datetime.fromtimestamp(at, UTC) if 0 < at < 4e9 else None
-    if at is None or at.year > 2100:
+    if at is None or not 1970 <= at.year <= 2100:
         return None
     return at if at.tzinfo else at.replace(tzinfo=UTC)
+
+
+def utc_text(text: str, zone: tzinfo = UTC) -> str:
+    """Return `2026-12-17T08:15:09Z` for an ISO time, by default in `zone`. Empty for other texts."""
+    try:
+        found = datetime.fromisoformat(text)
+        found = found.replace(tzinfo=found.tzinfo or zone).astimezone(UTC)
+    except (ValueError, OverflowError):
+        return ""
+    return found.isoformat(timespec="seconds").replace("+00:00", "Z")
+
+
+def N_(message: str) -> str:
+    """Return the message unchanged. The call marks it for the catalogs, and a template translates it later."""
+    return message

@@ -10,10 +10,12 @@ from garrison.console.pages import (
     enrollment,
     groups,
     lost_agents,
+    troubleshooting,
     versions,
 )
 from garrison.console.pages.access import account, roles, users
 from garrison.console.pages.cluster import drift, failover, journal, nodes, overview
+from garrison.console.pages.hosts import fleet, host
 from garrison.console.pages.ruleset import jobs, logtest, rule_files, rules, silence
 
 
@@ -25,6 +27,9 @@ def all_page_routes() -> tuple[PageRoute, ...]:
         *agents.routes(),
         *lost_agents.routes(),
         *agent.routes(),
+        *troubleshooting.routes(),
+        *fleet.routes(),
+        *host.routes(),
         *enrollment.routes(),
         *groups.routes(),
         *failover.routes(),

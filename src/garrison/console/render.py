@@ -15,8 +15,9 @@ from markupsafe import Markup
 from garrison.console.alerts import charts
 from garrison.console.assets_load import assets
 from garrison.console.catalog_load import phrasebook
-from garrison.console.languages import NAMES, ReaderLocale
+from garrison.console.languages import NAMES, ReaderLocale, moment_of
 from garrison.console.session import TranslatedText
+from garrison.console.visit import query_text
 
 FOLDER = Path(__file__).parent / "templates"
 
@@ -37,6 +38,7 @@ def environment() -> Environment:
         "number": _number,
         "moment": _moment,
         "clock": _clock,
+        "field_time": _field_time,
         "ago": _ago,
         "span": _span,
         "size": size,
@@ -44,7 +46,12 @@ def environment() -> Environment:
         "phrase": _phrase,
         "described": _described,
     }
-    found.globals |= {"asset": lambda name: assets()[name].path, "languages": NAMES, "charts": charts}
+    found.globals |= {
+        "asset": lambda name: assets()[name].path,
+        "languages": NAMES,
+        "charts": charts,
+        "link": _link,
+    }
     return found
 
 
@@ -73,6 +80,16 @@ def _number(context: Context, value: Any, digits: int = 0) -> str:
 @pass_context
 def _moment(context: Context, at: Any) -> str:
     return str(context["reader_locale"].moment(at))
+
+
+@pass_context
+def _field_time(context: Context, at: Any) -> str:
+    """Return the value of a `datetime-local` field."""
+    return _moment(context, at).replace(" ", "T") if moment_of(at) else ""
+
+
+def _link(path: str, **query: Any) -> str:
+    return f"{path}?{query_text(query)}".removesuffix("?")
 
 
 @pass_context

@@ -39,10 +39,11 @@ def routes() -> list[PageRoute]:
 
 async def agent(visit: Visit) -> Page:
     """Show the agent. With `only=state`, the answer has only the state, which the page updates every few seconds."""
-    found = await _agent(visit)
+    found = await agent_of(visit)
     lost = await lost_of(visit, [found])
     values: dict[str, Any] = {
         "agent": found,
+        "as_of": "",
         "lost_at": lost.get(found["id"]),
         "is_whole": visit.query["only"] != "state",
     }
@@ -60,7 +61,8 @@ async def agent(visit: Visit) -> Page:
     return Page("agents/agent.html", values)
 
 
-async def _agent(visit: Visit) -> dict[str, Any]:
+async def agent_of(visit: Visit) -> dict[str, Any]:
+    """Return the agent with the id in the page's path. Raises `ApiFault` 404 if there is none."""
     identity = visit.parts["id"]
     if not (identity.isascii() and identity.isdigit() and 3 <= len(identity) <= 8):
         raise ApiFault(404, f"'{identity[:60]}' is no agent's id")
@@ -92,7 +94,7 @@ def _is_about(text: str, identity: str) -> bool:
 
 async def running(visit: Visit) -> Page:
     """Show a part of the agent's running configuration, or its statistics."""
-    found = await _agent(visit)
+    found = await agent_of(visit)
     component, _, name = visit.query["of"].partition("/")
     path, values, text = f"/agents/{path_part(found['id'])}", None, ""
     if component == "statistics" and name in STATISTICS:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping
-from datetime import UTC, datetime, timedelta, tzinfo
+from datetime import datetime, timedelta, tzinfo
 from functools import partial
 from typing import Any
 
@@ -18,7 +18,7 @@ from garrison.console.alerts.rows import (
     without_rule,
 )
 from garrison.console.catalog_load import phrasebook
-from garrison.console.languages import ENGLISH
+from garrison.console.languages import ENGLISH, utc_text
 from garrison.console.page import File, Outcome, Page, PageRoute, Redirect, page_route
 from garrison.console.ports import Query
 from garrison.console.visit import FormFields, PageData, Visit, query_text
@@ -190,19 +190,11 @@ def _moments(query: FormFields, zone: tzinfo) -> dict[str, str | None]:
     return {
         "from": None,
         "to": None,
-        "since": _moment(query["from"], zone) or query["since"],
-        "until": _moment(query["to"], zone) or query["until"],
+        "since": utc_text(query["from"], zone) or query["since"],
+        "until": utc_text(query["to"], zone) or query["until"],
     }
 
 
 def _yesterday(at: datetime, zone: tzinfo) -> dict[str, str]:
     today = at.astimezone(zone).date()
-    return {"since": _moment(str(today - timedelta(days=1)), zone), "until": _moment(str(today), zone)}
-
-
-def _moment(text: str, zone: tzinfo) -> str:
-    try:
-        found = datetime.fromisoformat(text)
-        return found.replace(tzinfo=found.tzinfo or zone).astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-    except (ValueError, OverflowError):
-        return ""
+    return {"since": utc_text(str(today - timedelta(days=1)), zone), "until": utc_text(str(today), zone)}

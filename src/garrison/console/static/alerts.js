@@ -71,7 +71,7 @@ function valuesOf({ translation, ...alert }) {
     agent: shown(agent.id), agent_name: shown(agent.name ?? agent.id), node: shown(alert.node), decoder: shown(decoder.name) || "–",
     groups: shown(rule.groups) || "–", location: shown(alert.location) || "–", log: shown(alert.full_log),
     mitre: (rule.mitre?.id ?? []).map((id, place) => `${id} ${techniques[place] ?? ""}`.trim()).join(", ") || "–",
-    json: shown(json(alert, 2)), times: "",
+    json: shown(json(alert, 2)), times: "", timestamp: shown(alert.timestamp),
   };
 }
 
@@ -110,6 +110,7 @@ function rowOf(alert) {
     if (part.dataset.f !== "facts") part.textContent = values[part.dataset.f];
   for (const field of row.querySelectorAll("[data-v]")) field.value = values[field.dataset.v];
   for (const part of row.querySelectorAll("[data-log]")) part.hidden = !values.log;
+  if (values.agent === "000") row.querySelector("[data-host]")?.remove();
   if (alert.translation) row.querySelector("[data-f=description]").removeAttribute("lang");
   row.querySelector("[data-lost]").dataset.lost = values.json.includes("\ufffd") ? "yes" : "";
   row.querySelector("[data-f=level]").className = `level ${bandOf(alert.rule?.level)}`;

@@ -1,0 +1,1 @@
+"""The pages about the inventory, files and assessment of hosts."""

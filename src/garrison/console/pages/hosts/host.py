@@ -1,0 +1,137 @@
+"""One host, now or at an earlier moment: summary, items, timeline, and comparisons.
+
+A new tab needs a route whose handler returns `host_page`, and a line in `templates/hosts/host.html`.
+"""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from functools import partial
+from typing import Any
+
+from garrison.console.choices import named_agent
+from garrison.console.languages import moment_of, utc_text
+from garrison.console.page import Handler, Outcome, Page, PageRoute, Redirect, page_route
+from garrison.console.pages.agent import agent_of
+from garrison.console.pages.hosts.kinds import KINDS
+from garrison.console.ports import ApiFault
+from garrison.console.visit import PageData, Visit
+
+HOSTS = "/x/v1/hosts"
+ROWS, RECENT_CHANGES = 50, 8
+DEEPEST = 100_000
+"""The API returns no later rows of a list."""
+RESULTS = ("failed", "passed", "not applicable")
+AFTER_ALERT_S = 2
+"""The change that raised an alert is stored a moment after it. Halved, a busy node shows the state before that change;
+doubled, more later changes appear."""
+
+
+def routes() -> list[PageRoute]:
+    """Return the routes of `/hosts/{id}`."""
+    tabs: dict[str, Handler] = {
+        f"/{kind.tab}": partial(items, kind.tab) for kind in KINDS.values() if kind.tab
+    }
+    tabs |= {"": summary, "/timeline": timeline, "/compare": compare, "/moment": moment}
+    return [page_route(f"GET /hosts/{{id}}{tab}", with_utc_times(handler)) for tab, handler in tabs.items()]
+
+
+def with_utc_times(handler: Handler) -> Handler:
+    """Return a handler that first redirects times of the reader's zone to UTC, so that others can use the address."""
+
+    async def handle(visit: Visit) -> Outcome:
+        times = {name: utc_text(visit.query[name], visit.reader_locale.zone) for name in ("as_of", "from")}
+        changed = {name: text for name, text in times.items() if text and text != visit.query[name]}
+        if changed:
+            return Redirect(f"{visit.path}?{visit.query.with_changes(**changed)}")
+        return await handler(visit)
+
+    return handle
+
+
+def rows_of(visit: Visit) -> dict[str, int]:
+    """Return `offset` and `limit` of the shown part of a list."""
+    return {"offset": visit.query.whole("offset", 0, DEEPEST - ROWS), "limit": ROWS}
+
+
+async def host_page(visit: Visit, template: str, **values: Any) -> Page:
+    """Return a tab of the host in the page's path. The template extends `hosts/host.html`."""
+    shared = {
+        "agent": await agent_of(visit),
+        "query": visit.query,
+        "as_of": visit.query["as_of"],
+        "kinds": KINDS,
+    }
+    return Page(template, {**shared, **rows_of(visit), **values})
+
+
+async def _ask(visit: Visit, path: str, **query: Any) -> PageData:
+    return await visit.try_get(f"{HOSTS}/{(await agent_of(visit))['id']}{path}", **query)
+
+
+async def summary(visit: Visit) -> Page:
+    """Show system, hardware, the number of items, scores, and the latest changes."""
+    as_of = visit.query["as_of"]
+    found = await _ask(visit, "", as_of=as_of)
+    changes = await _ask(visit, "/changes", **_period(visit, days=30), limit=RECENT_CHANGES)
+    return await host_page(visit, "hosts/summary.html", found=found, changes=changes)
+
+
+async def items(tab: str, visit: Visit) -> Page:
+    """Show the items of one kind of the tab. Failed checks come first."""
+    query = visit.query
+    choices = [name for name, kind in KINDS.items() if kind.tab == tab]
+    kind = query["kind"] if query["kind"] in choices else choices[0]
+    conditions = [
+        f"{name}={query[name]}" for name in ("policy_id", "result") if query[name] and kind == "checks"
+    ]
+    found = await _ask(
+        visit,
+        "/items",
+        kind=kind,
+        as_of=query["as_of"],
+        search=query["search"],
+        q=";".join(conditions),
+        sort=query["sort"] or ("result,id" if kind == "checks" else KINDS[kind].key),
+        **rows_of(visit),
+    )
+    return await host_page(
+        visit, "hosts/items.html", found=found, kind=kind, choices=choices, results=RESULTS
+    )
+
+
+async def timeline(visit: Visit) -> Page:
+    """Show the changes, the newest first."""
+    period = _period(visit, days=30)
+    found = await _ask(visit, "/changes", **period, kinds=visit.query["kind"], **rows_of(visit))
+    return await host_page(visit, "hosts/timeline.html", found=found, begin=period["from"])
+
+
+async def compare(visit: Visit) -> Page:
+    """Show the differences to an earlier moment, or to the host `other`."""
+    query, period, other = visit.query, _period(visit, days=1), None
+    try:
+        other = await named_agent(visit, query["other"]) if query["other"] else None
+    except ApiFault as fault:
+        if fault.status != 404:
+            raise
+        found = PageData(fault=fault)
+    else:
+        sides = {"other": other["id"], "to": period["to"]} if other else period
+        found = await _ask(visit, "/diff", **sides, kinds=query["kind"], **rows_of(visit))
+    return await host_page(visit, "hosts/compare.html", found=found, other=other, begin=period["from"])
+
+
+async def moment(visit: Visit) -> Outcome:
+    """Show processes, listening ports, logins and recently changed files. `after` is the time of an alert or a change."""
+    if alert_at := moment_of(visit.query["after"]):
+        as_of = (alert_at + timedelta(seconds=AFTER_ALERT_S)).isoformat()
+        return Redirect(f"{visit.path}?{visit.query.with_changes(after=None, as_of=utc_text(as_of))}")
+    found = await _ask(visit, "/moment", at=visit.query["as_of"] or "now", limit=ROWS)
+    return await host_page(visit, "hosts/moment.html", found=found)
+
+
+def _period(visit: Visit, days: int) -> dict[str, str]:
+    """Return the chosen period. By default it has `days` days and ends at the shown moment."""
+    begin = (moment_of(visit.query["as_of"]) or visit.at) - timedelta(days=days)
+    return {"from": visit.query["from"] or utc_text(begin.isoformat()), "to": visit.query["as_of"]}

@@ -1,0 +1,72 @@
+"""The reason why an agent is silent, from its state, its last event and the logs of the nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from garrison.console.choices import names
+from garrison.console.languages import moment_of
+from garrison.console.page import Page, PageRoute, page_route
+from garrison.console.pages.agent import agent_of
+from garrison.console.pages.hosts.host import host_page
+from garrison.console.pages.lost_agents import lost_of
+from garrison.console.visit import Visit, path_part
+
+LINES = 10
+REFUSALS = {"(1404)": "key", "(1406)": "key", "(1407)": "counter", "(1408)": "address"}
+"""Causes by the number of a node's log line. Source: spec/agent-channel.md 9."""
+STATUS_CODES = {1: "version", 2: "version", 3: "stopped"}
+
+
+def routes() -> list[PageRoute]:
+    """Return the route of the tab."""
+    return [page_route("GET /agents/{id}/troubleshooting", troubleshooting)]
+
+
+async def troubleshooting(visit: Visit) -> Page:
+    """Show the likely cause with its remedy, and the evidence."""
+    agent = await agent_of(visit)
+    lost_at = (await lost_of(visit, [agent])).get(agent["id"])
+    nodes = await names(visit, "/cluster/nodes")
+    searches = [(node, f"'{agent[field]}'") for node in nodes for field in ("id", "name")]
+    events, *logs = await visit.try_get_all(
+        ("/x/v1/events", {"agent": agent["id"], "since": "7d", "limit": 1}),
+        *(
+            (f"/cluster/{path_part(node)}/logs", {"search": text, "limit": LINES, "sort": "-timestamp"})
+            for node, text in searches
+        ),
+    )
+    answers = [(node, part.value) for (node, _), part in zip(searches, logs, strict=True)]
+    lines = {
+        (line["timestamp"], node, line["description"])
+        for node, found in answers
+        if found
+        for line in found["affected_items"]
+    }
+    newest = sorted(lines, reverse=True)[:LINES]
+    return await host_page(
+        visit,
+        "agents/troubleshooting.html",
+        lost_at=lost_at,
+        events=events,
+        lines=newest,
+        nodes=nodes,
+        unread=sorted({node for node, found in answers if not found}),
+        cause=cause_of(agent, newest, is_lost=lost_at is not None),
+    )
+
+
+def cause_of(agent: Mapping[str, Any], lines: Sequence[tuple[str, str, str]], *, is_lost: bool) -> str:
+    """Return a key of the template's table of causes. `lines` are (time, node, text), the newest first.
+
+    A refusal counts only if it is not older than the last keepalive.
+    """
+    if agent["status"] == "active" and not is_lost:
+        return "active"
+    seen = moment_of(agent["lastKeepAlive"])
+    for time, _, text in lines:
+        at, cause = moment_of(time), REFUSALS.get(text.strip().partition(":")[0])
+        if cause and at and (seen is None or at >= seen):
+            return cause
+    return "disconnected" if is_lost else STATUS_CODES.get(agent["status_code"], str(agent["status"]))
