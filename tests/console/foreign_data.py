@@ -32,6 +32,13 @@ PAGES = (
     "/agents/001/running?of=agent/client",
     "/agents/001/running?of=statistics/agent",
     "/agents/selected?id=001&id=002&act=assign",
+    "/agents/001/troubleshooting",
+    "/hosts",
+    "/hosts?kind=files&match=x",
+    "/hosts/001",
+    "/hosts/001/assessment",
+    "/hosts/001/compare?other=002",
+    "/hosts/001/moment",
     "/enroll?address=192.0.2.1",
     "/groups",
     "/groups/blue",
@@ -64,7 +71,14 @@ def fill(lab: Lab, word: str) -> PlayedApi:
     """Agents, groups and their files come from the real API, the rest is played."""
     furnish_with(lab, word)
     api = played(lab)
-    answers = {**_cluster(word), **_ruleset(word), **_alerts(word), **_orders(word), **_access(word)}
+    answers = {
+        **_cluster(word),
+        **_ruleset(word),
+        **_alerts(word),
+        **_orders(word),
+        **_access(word),
+        **_hosts(word),
+    }
     api.answers |= {
         key: answer_of(json.dumps({"data": data, "error": 0}).encode()) for key, data in answers.items()
     }
@@ -174,6 +188,7 @@ def _cluster(word: str) -> dict[str, Any]:
             "drains": [{"node": word, "at": AT, "progress": {"agents": 1}}],
             "events": [change],
         },
+        "GET /cluster/nodes": listed({"name": "node01", "ip": "192.0.2.1", "type": "master"}),
         "GET /cluster/node01/logs": listed(
             {"timestamp": AT, "tag": word, "level": "error", "description": word}
         ),
@@ -232,6 +247,26 @@ def _access(word: str) -> dict[str, Any]:
         "GET /security/users": listed({"id": 100, "username": word, "roles": [100]}),
         "GET /security/roles": listed({"id": 100, "name": word, "policies": [100], "users": [100]}),
         "GET /security/policies": listed({"id": 100, "name": word, "policy": policy, "roles": [100]}),
+    }
+
+
+def _hosts(word: str) -> dict[str, Any]:
+    fields = (
+        "name file sha256 mtime size title result remediation policy_id os.name agent_id agent_name".split()
+    )
+    item = {**dict.fromkeys(fields, word), "rules": [{"rule": word}], "perm": {word: word}, "since": AT}
+    change = {"time": AT, "kind": "files", "change": "changed", "name": word, "fields": ["perm", "sha256"]}
+    change |= {"before": item, "after": item}
+    value = {"values": item, "hosts": 1, "agents": [{"id": word, "name": word}]}
+    moment = {"files": {"items": [change], "total": 1}, "processes": {"items": [item], "total": 2}}
+    return {
+        "GET /x/v1/hosts": listed(item, total_hosts=1),
+        "GET /x/v1/hosts/values": listed(value, total_hosts=1, is_complete=True),
+        "GET /x/v1/hosts/001": {"os": item, "hardware": None, "policies": [item], "counts": {"files": 1}},
+        "GET /x/v1/hosts/001/items": listed(item),
+        "GET /x/v1/hosts/001/changes": listed(change),
+        "GET /x/v1/hosts/001/diff": listed(change),
+        "GET /x/v1/hosts/001/moment": moment,
     }
 
 

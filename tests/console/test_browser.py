@@ -135,6 +135,26 @@ def test_try_a_log_line_by_keyboard(lab: Place) -> None:
         expect(page.locator("main")).to_contain_text("sshd")
 
 
+def test_silence_a_rule_for_one_host_and_test_a_log_as_that_host(lab: Place) -> None:
+    url = lab.url(lab.nodes.wait(lab.nodes.master, what="one master"))
+    with visitor(lab.chromium, url, lab.password) as page:
+        page.goto(f"{url}/rules/silence?rule=200104&host=web-01")
+        page.get_by_role("button", name="Silence on all nodes").click()
+        expect(page.locator(".message.good")).to_contain_text("119000")
+        page.goto(f"{url}/logtest")
+        page.fill(
+            "textarea", "Dec 10 12:00:00 gate sshd[9]: Failed password for bob from 10.0.0.7 port 22 ssh2"
+        )
+        for agent, result in (
+            ("web-01", "raises no alert"),
+            ("002", "raises an alert"),
+            ("x y", "no agent x y"),
+        ):
+            page.fill("[name=agent]", agent)
+            page.keyboard.press("Enter")
+            expect(page.locator("main")).to_contain_text(result)
+
+
 def test_drain_a_node_by_keyboard(lab: Place) -> None:
     master = lab.nodes.wait(lab.nodes.master, what="one master")
     other = next(name for name in ("m3", "m2") if name != master)

@@ -171,8 +171,6 @@ NAMED: dict[str, Callable[[Scene], Sequence[str]]] = {
         *(each.name for each in scene.view.nodes),
         *(each.node or each.address for each in scene.view.members),
     ],
-    "/agents/{id}": lambda scene: ["001"] if scene.agents else [],
-    "/agents/{id}/running": lambda scene: ["001"] if scene.agents else [],
     "/groups/{group}": lambda scene: ["default"],
     "/groups/{group}/files/{file}": lambda scene: ["default/files/agent.conf"],
     "/rules/rehearsals/{job}": lambda scene: [JOB.id],
@@ -211,6 +209,8 @@ def pages(scene: Scene) -> Iterator[str]:
             continue
         if path in ASKED:
             yield from (f"{path}?{query.format(node=scene.view.nodes[-1].name)}" for query in ASKED[path])
+        elif path.startswith(("/agents/{id}", "/hosts/{id}")):
+            yield from [path.format(id="001")] if scene.agents else []
         elif "{" in path:
             yield from (path.partition("{")[0] + name for name in NAMED[path](scene))
         else:

@@ -18,7 +18,7 @@ from garrison.console.visit import FormFields, Visit, query_text
 FOLDER = "etc/rules"
 API_PATH = f"/rules/files/{FILE}"
 SCOPE = ("host", "address", "user", "location")
-FIELDS = ("rule", *SCOPE, "since")
+FIELDS = ("rule", *SCOPE, "since", "reason")
 MAX_REASON = 200
 """Characters. Halved, a sentence with a ticket's address is cut; doubled, Chinese text exceeds a description's size."""
 

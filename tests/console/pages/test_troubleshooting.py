@@ -1,0 +1,30 @@
+"""The likely cause of an agent's silence."""
+
+from __future__ import annotations
+
+import pytest
+
+from garrison.console.pages.troubleshooting import cause_of
+
+WRONG_KEY = (
+    "(1404): Authentication error. Wrong key or corrupt payload. Message received from agent '001' at 'any'."
+)
+BEFORE, REFUSED, AFTER = (f"2026-12-0{day}T08:00:00Z" for day in (1, 2, 3))
+
+
+@pytest.mark.parametrize(
+    ("status", "code", "keepalive", "is_lost", "cause"),
+    [
+        ("never_connected", 0, None, False, "key"),
+        ("disconnected", 3, BEFORE, False, "key"),
+        ("disconnected", 3, AFTER, False, "stopped"),
+        ("disconnected", 4, AFTER, False, "disconnected"),
+        ("active", 0, AFTER, True, "disconnected"),
+        ("active", 0, BEFORE, False, "active"),
+    ],
+)
+def test_a_refusal_counts_only_after_the_last_contact(
+    status: str, code: int, keepalive: str | None, is_lost: bool, cause: str
+) -> None:
+    agent = {"status": status, "status_code": code, "lastKeepAlive": keepalive}
+    assert cause_of(agent, [(REFUSED, "m1", WRONG_KEY)], is_lost=is_lost) == cause
