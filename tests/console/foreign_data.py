@@ -257,11 +257,11 @@ def _hosts(word: str) -> dict[str, Any]:
     item = {**dict.fromkeys(fields, word), "rules": [{"rule": word}], "perm": {word: word}, "since": AT}
     change = {"time": AT, "kind": "files", "change": "changed", "name": word, "fields": ["perm", "sha256"]}
     change |= {"before": item, "after": item}
-    value = {"values": item, "hosts": 1, "agents": [{"id": word, "name": word}]}
+    value = {"values": item, "hosts": 1, "is_exact": True, "agents": [{"id": word, "name": word}]}
     moment = {"files": {"items": [change], "total": 1}, "processes": {"items": [item], "total": 2}}
     return {
         "GET /x/v1/hosts": listed(item, total_hosts=1),
-        "GET /x/v1/hosts/values": listed(value, total_hosts=1, is_complete=True),
+        "GET /x/v1/hosts/values": listed(value, total_hosts=1),
         "GET /x/v1/hosts/001": {"os": item, "hardware": None, "policies": [item], "counts": {"files": 1}},
         "GET /x/v1/hosts/001/items": listed(item),
         "GET /x/v1/hosts/001/changes": listed(change),

@@ -21,12 +21,11 @@ async def fleet(visit: Visit) -> Page:
     query, rows = visit.query, rows_of(visit)
     name = query["kind"] if query["kind"] in SEARCHED else SEARCHED[0]
     kind, order = KINDS[name], "common" if query["order"] == "common" else "rare"
-    # Every host has the same checks, so only the failed ones tell hosts apart.
     wanted = {
         "kind": name,
-        "match": query["match"],
+        "match": query["match"] or ("*" if name == "ports" else ""),  # a match finds only listening ports
         "as_of": query["as_of"],
-        "q": "result=failed" if name == "checks" else "",
+        "q": "result=failed" if name == "checks" else "",  # all hosts have the same checks
     }
     by = [kind.key, kind.variant] if query["match"] and kind.variant else [kind.key]
     counting = {**wanted, "by": by, "order": order}

@@ -73,7 +73,7 @@ async def summary(visit: Visit) -> Page:
     """Show system, hardware, the number of items, scores, and the latest changes."""
     as_of = visit.query["as_of"]
     found = await _ask(visit, "", as_of=as_of)
-    changes = await _ask(visit, "/changes", **_period(visit, days=30), limit=RECENT_CHANGES)
+    changes = await _ask(visit, "/changes", to=as_of, limit=RECENT_CHANGES)
     return await host_page(visit, "hosts/summary.html", found=found, changes=changes)
 
 
@@ -91,6 +91,7 @@ async def items(tab: str, visit: Visit) -> Page:
         kind=kind,
         as_of=query["as_of"],
         search=query["search"],
+        match=query["match"],
         q=";".join(conditions),
         sort=query["sort"] or ("result,id" if kind == "checks" else KINDS[kind].key),
         **rows_of(visit),
@@ -102,14 +103,16 @@ async def items(tab: str, visit: Visit) -> Page:
 
 async def timeline(visit: Visit) -> Page:
     """Show the changes, the newest first."""
-    period = _period(visit, days=30)
+    period = {"from": visit.query["from"], "to": visit.query["as_of"]}
     found = await _ask(visit, "/changes", **period, kinds=visit.query["kind"], **rows_of(visit))
-    return await host_page(visit, "hosts/timeline.html", found=found, begin=period["from"])
+    return await host_page(visit, "hosts/timeline.html", found=found)
 
 
 async def compare(visit: Visit) -> Page:
     """Show the differences to an earlier moment, or to the host `other`."""
-    query, period, other = visit.query, _period(visit, days=1), None
+    query, other = visit.query, None
+    day_before = (moment_of(query["as_of"]) or visit.at) - timedelta(days=1)
+    period = {"from": query["from"] or utc_text(day_before.isoformat()), "to": query["as_of"]}
     try:
         other = await named_agent(visit, query["other"]) if query["other"] else None
     except ApiFault as fault:
@@ -129,9 +132,3 @@ async def moment(visit: Visit) -> Outcome:
         return Redirect(f"{visit.path}?{visit.query.with_changes(after=None, as_of=utc_text(as_of))}")
     found = await _ask(visit, "/moment", at=visit.query["as_of"] or "now", limit=ROWS)
     return await host_page(visit, "hosts/moment.html", found=found)
-
-
-def _period(visit: Visit, days: int) -> dict[str, str]:
-    """Return the chosen period. By default it has `days` days and ends at the shown moment."""
-    begin = (moment_of(visit.query["as_of"]) or visit.at) - timedelta(days=days)
-    return {"from": visit.query["from"] or utc_text(begin.isoformat()), "to": visit.query["as_of"]}

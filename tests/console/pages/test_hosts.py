@@ -1,0 +1,105 @@
+"""The pages of hosts, over the real API and a real store. `tests.api.hosts.lab.fill` tells the story."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from html import unescape
+from pathlib import Path
+
+from garrison.api.hosts import kinds
+from garrison.console.pages.hosts.kinds import KINDS
+from garrison.hosts.tables import SCA_CHECKS
+from tests.api.hosts.lab import fill
+from tests.api.lab import furnish
+from tests.console.pages.test_alerts import ALERT, COUNTED
+from tests.hosts.lab import HostLab
+from tests.support.api.played import listed
+from tests.support.api.played import played as api_of
+from tests.support.console.pages import Lab, console
+from tests.support.played import played
+
+
+@asynccontextmanager
+async def fleet(folder: Path) -> AsyncIterator[Lab]:
+    async with console(folder) as lab:
+        furnish(lab.node)
+        with HostLab(folder) as store:
+            fill(store)
+            store.put(1, SCA_CHECKS, policy_id="p", id=1, title="A firewall runs", result="passed")
+            store.put(
+                1,
+                SCA_CHECKS,
+                policy_id="p",
+                id=2,
+                title="No root login",
+                result="failed",
+                remediation="Edit it",
+            )
+        yield lab
+
+
+async def text(lab: Lab, path: str) -> str:
+    """Return the words of a page, after a redirect."""
+    page = await lab.get(dict((await lab.ask("GET", path)).headers).get("Location", path))
+    return " ".join(
+        unescape(re.sub("<[^>]*>", " ", page.partition("<main")[2].partition("</main")[0])).split()
+    )
+
+
+def test_each_column_is_a_field_of_the_api() -> None:
+    for name, kind in KINDS.items():
+        assert kind.columns.keys() <= kinds.KINDS[name].fields.keys(), name
+        assert kind.key == kinds.KINDS[name].identity[0] and kind.variant in ("", *kind.columns)
+
+
+@played
+async def test_the_fleet_shows_rare_values_first_and_finds_versions(tmp_path: Path) -> None:
+    async with fleet(tmp_path) as lab:
+        assert re.search("nc 1 of 3 hosts.*nginx 3 of 3 hosts", await text(lab, "/hosts?kind=processes"))
+        assert "4444" not in await text(lab, "/hosts?kind=ports"), "nobody listens there any more"
+        assert "Matching hosts: 1" in await text(lab, "/hosts?match=openssl<3.0.15")
+        assert "Matching hosts: 2" in await text(lab, "/hosts?match=openssl<3.0.15&as_of=2025-03-02")
+        assert "A firewall runs" not in await text(lab, "/hosts?kind=checks")
+        for name, kind in KINDS.items():
+            for path in (f"/hosts?match={kind.example}&", f"/hosts/001/{kind.tab}".rstrip("/") + "?"):
+                assert "Not available" not in await lab.get(f"{path}kind={name}"), path
+
+
+@played
+async def test_a_host_shows_its_changes_differences_and_remedies(tmp_path: Path) -> None:
+    async with fleet(tmp_path) as lab:
+        for tab in ("", "/timeline", "/compare?from=2025-03-02"):
+            assert "changed openssl Version 3.0.9-1 Version 3.0.17-1" in await text(
+                lab, f"/hosts/001{tab}"
+            ), tab
+        one, other = (lab.node.agents.table[each].name for each in ("001", "002"))
+        assert f"only on {one} eve" in await text(lab, f"/hosts/001/compare?other={other}")
+        assert re.search(
+            "No root login Remedy Edit it.*A firewall runs", await text(lab, "/hosts/001/assessment")
+        )
+        lab.cookies["zone"] = "Asia/Shanghai"
+        assert "3.0.9-1" in await text(lab, "/hosts/001/packages?as_of=2025-03-03T15:59")
+        assert "3.0.17-1" in await text(lab, "/hosts/001/packages?as_of=2025-03-03T16:01")
+
+
+@played
+async def test_one_click_leads_from_an_alert_to_the_host_as_it_was(tmp_path: Path) -> None:
+    async with fleet(tmp_path) as lab:
+        alert = {**ALERT, "agent": {"id": "001"}, "timestamp": "2025-03-05T15:59:59.990+0800"}
+        api_of(lab).answers |= {"GET /x/v1/alerts": listed(alert), "GET /x/v1/alerts/histogram": COUNTED}
+        (link,) = re.findall('data-host href="([^"]+)"', await lab.get("/alerts"))
+        assert re.search("/etc/passwd.* eve .*4444.* nc ", await text(lab, link))
+        assert "4444" not in await text(lab, "/hosts/001/moment")
+
+
+@played
+async def test_wrong_input_is_explained_on_the_page(tmp_path: Path) -> None:
+    async with fleet(tmp_path) as lab:
+        assert "there is no agent nobody" in await text(lab, "/hosts/001/compare?other=nobody")
+        assert "is no agent" in await lab.get("/hosts/999/files", 404)
+        for time in ("soon", "0001-01-01", "9999-12-31T23:59:59-12:00"):
+            assert "Show the present" in await text(lab, f"/hosts/001/compare?as_of={time}")
+        lab.language = "zh"
+        assert "不是端口号" in await text(lab, "/hosts?kind=ports&match=ssh")
