@@ -31,7 +31,7 @@ ALONE = {
     "console": {"ground", "web"},
     "sigma": {"ground", "analysis"},
     "search": {"ground", "alerts", "fabric", "history"},
-    "bench": {"ground", "wire", "config", "cluster"},
+    "bench": {"ground", "wire", "config", "cluster", "agent", "hosts"},
 }
 """Packages with fewer imports: the agent is installed alone, and the console uses only the API."""
 

@@ -26,7 +26,17 @@ from garrison.bench.nodes_serve import OwnNodes
 from garrison.bench.options import AGENT_PORT, CONSOLE_PORT, ENROLL_PORT, BenchmarkOptions, BenchmarkTarget
 from garrison.bench.result import Result, read_result
 from garrison.bench.run_serve import BenchmarkRun
-from garrison.bench.scenarios import connect, enroll, failover, keys, listing, pages, steady, throughput
+from garrison.bench.scenarios import (
+    connect,
+    enroll,
+    failover,
+    inventory,
+    keys,
+    listing,
+    pages,
+    steady,
+    throughput,
+)
 from garrison.cli.subcommand import Subcommand, add_subcommands
 from garrison.ground.errors import GarrisonError, Refused
 
@@ -71,6 +81,9 @@ SCENARIOS = {
         play=failover.play,
         agents=1500,
         nodes=3,
+    ),
+    "inventory": Scenario(
+        help="measure the store of host states", play=inventory.play, agents=1000, seconds=20.0
     ),
     "list": Scenario(help="measure the operator's lists of agents", play=listing.play, agents=10_000),
     "pages": Scenario(help="measure the pages of the console", play=pages.play, agents=10_000, runs=30),

@@ -35,7 +35,7 @@ from garrison.hosts.writing.reports import (
 MAX_ADDRESSES = 256
 """Addresses of one interface in a message of 4.1. Halved: a large server lacks some. Doubled: more work in one
 message."""
-MAX_POLICY_ID = 128
+MAX_POLICY_ID = 256
 """Halved: policies with long ids are refused. Doubled: pending requests take more memory."""
 
 COMPONENTS = {f"syscollector_{table.name}": table for table in tables.INVENTORY_TABLES} | {

@@ -1,0 +1,1 @@
+"""Similar hosts for `garrison bench inventory`, and the measurements with them."""
