@@ -43,7 +43,7 @@ CREATE TABLE row_keys (id INTEGER PRIMARY KEY, text BLOB UNIQUE);
 CREATE TABLE budgets (agent INTEGER PRIMARY KEY, hour INTEGER, rows INTEGER, bytes INTEGER, work INTEGER);
 CREATE TABLE host_tables (
     agent INTEGER, name TEXT, rows INTEGER, changed INTEGER, scan_start INTEGER, scan_end INTEGER, erased INTEGER,
-    is_filled INTEGER, verified BLOB, PRIMARY KEY (agent, name)
+    is_filled INTEGER, verified BLOB, highest BLOB, PRIMARY KEY (agent, name)
 ) WITHOUT ROWID;
 CREATE INDEX host_tables_changed ON host_tables (name, changed);
 """

@@ -25,6 +25,7 @@ from garrison.hosts.writing.reports import (
     RowReport,
     ScanMark,
     TableSweep,
+    json_text,
     key_of,
     object_in,
     read_members,
@@ -112,6 +113,8 @@ def _fim_row(table: HostTable, data: Members, members: Members, is_event: bool) 
     else:
         members.update({name: data.get(name) for name in table.identity})
         key = _old_registry_key(data, members) if table is tables.OLD_REGISTRY else text_in(data, "index")
+    if isinstance(members.get("perm"), dict):
+        members["perm"] = json_text(members["perm"])
     members["timestamp"] = data.get("timestamp")
     members["attributes"] = members.get("attributes") or None
     return row_report(table, key, text_in(members, "checksum", ""), members, is_event)
@@ -213,8 +216,8 @@ def _assessment(kind: str, message: Members) -> list[HostReport]:
         check = object_in(message, "check")
         if type(check.get("id")) is not int:
             raise PeerError("'check.id' is not a number")
-        check["rules"] = _texts(check, "rules")
-        check["compliance"] = object_in(check, "compliance") if "compliance" in check else None
+        check["rules"] = json_text(_texts(check, "rules"))
+        check["compliance"] = json_text(object_in(check, "compliance")) if "compliance" in check else None
         check.update(policy_id=policy, scan_id=scan, result=check.get("result") or tables.NOT_APPLICABLE)
         return [row_report(tables.SCA_CHECKS, f"{policy}/{check['id']}", scan, check)]
     if kind == "summary":

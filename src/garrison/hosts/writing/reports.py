@@ -27,6 +27,8 @@ MAX_SHORT_TEXT = 64
 _MAX_NUMBER = (1 << 63) - 1
 """The largest integer of SQLite."""
 
+_pack = msgspec.msgpack.Encoder().encode
+
 Members = dict[str, Any]
 """A JSON object of an agent, not yet checked."""
 
@@ -116,6 +118,14 @@ def text_in(members: Members, name: str, default: str | None = None) -> str:
     return str(found)
 
 
+def json_text(value: object) -> str | None:
+    """Return a nested member as compact JSON; None when it is too deep or not Unicode."""
+    try:
+        return orjson.dumps(value).decode()
+    except orjson.JSONEncodeError:
+        return None
+
+
 def key_of(text: str) -> bytes:
     """Return the bytes that the agent sent; `PeerError` when they are too many."""
     try:
@@ -135,7 +145,7 @@ def row_report(
         raise PeerError("'checksum' is not a checksum")
     try:
         cells = astuple(msgspec.convert(members, _regular_row(table), strict=False))
-        msgspec.msgpack.encode(cells)  # refuses lone surrogates
+        _pack(cells)  # refuses lone surrogates
     except (msgspec.ValidationError, UnicodeEncodeError):
         cells = tuple(
             _cell(members.get(name), kind, name in table.gauges) for name, kind in table.columns.items()

@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import astuple
 
 from garrison.hosts.schema import CHECKSUM, quoted
-from garrison.hosts.tables import FIM_TABLES, TABLES, Cell, HostTable
+from garrison.hosts.tables import FIM_TABLES, TABLES, HostTable
 from garrison.hosts.writing.budget import AgentBudget
 from garrison.hosts.writing.integrity import OrderedChecksums
 from garrison.hosts.writing.reports import RowReport
@@ -36,10 +36,18 @@ class TableState(Struct):
     erased: int = 0
     is_filled: bool = False
     verified: bytes | None = None
+    highest: bytes = b""
+
+    def extends(self, key: bytes) -> bool:
+        """Return True for a key above all earlier ones, which needs no lookup. A first scan comes in this order."""
+        if key <= self.highest:
+            return False
+        self.highest = key
+        return True
 
 
 class _TableStatements:
-    """The SQL of one table, and its cached contents."""
+    """The SQL of one table, and its cached contents. `OR FAIL` spares SQLite a journal for each statement."""
 
     def __init__(self, table: HostTable) -> None:
         name, of_row = table.name, "WHERE agent = ? AND key = ?"
@@ -50,10 +58,10 @@ class _TableStatements:
         self.put = f"REPLACE INTO {name}_now VALUES (?{', ?' * (6 + len(table.columns) - self.shared)})"
         gauges = "".join(f', "{each}" = ?' for each in table.gauges)
         self.refresh = f"UPDATE {name}_now SET own_checksum = ? {gauges} {of_row}"
-        self.retire = f"INSERT INTO {name}_past SELECT ?, * FROM {name}_now {of_row}"
+        self.retire = f"INSERT OR FAIL INTO {name}_past SELECT ?, * FROM {name}_now {of_row}"
         self.delete = f"DELETE FROM {name}_now {of_row}"
         self.find_content = f"SELECT content, first_checksum FROM {name}_content WHERE digest = ?"
-        self.add_content = f"INSERT INTO {name}_content VALUES (NULL, 0{', ?' * (3 + self.shared)})"
+        self.add_content = f"INSERT OR FAIL INTO {name}_content VALUES (NULL, 0{', ?' * (3 + self.shared)})"
         self.count = f"UPDATE {name}_content SET held = held + ?2 WHERE content = ?1"
         self.checksums = (
             f"SELECT text, {CHECKSUM} FROM {name}_now JOIN {name}_content USING (content)"
@@ -95,38 +103,41 @@ class RowStore:
 
     def put(self, agent: int, row: RowReport, size_bytes: int) -> None:
         """Insert or replace a row. Beyond the agent's budget, raise `PeerError` and write nothing."""
-        table, cells, run = row.table, row.cells, self._run
-        sql, state = self._sql[table], self.state(agent, table)
+        table, run = row.table, self._run
+        sql, state = self._sql[table], self._states.get((agent, table)) or self.state(agent, table)
         key = self._keys.get(row.key) or self._find_key(row.key)
-        before = run(sql.find, (agent, key)).fetchone()
+        before = None if state.extends(row.key) else run(sql.find, (agent, key)).fetchone()
         if row.is_partial:
-            cells = self._completed(agent, key, row) if before else cells
-            row.checksum = (
-                row.checksum if before else ""
-            )  # the next integrity check then fetches the whole row
-        shared, checksum = cells[: sql.shared], _packed_checksum(row.checksum)
+            self._complete(agent, key, row)
+        cells, checksum = row.cells, _packed_checksum(row.checksum)
+        shared = cells[: sql.shared]
         packed = _pack(shared) + row.key if sql.has_keyed_contents else _pack(shared)
         content, usual = sql.contents.get(packed) or self._find_content(sql, packed) or (0, checksum)
         own_checksum = None if checksum == usual else checksum
         if before and before[0] == content and before[2:] == cells[sql.shared : sql.gauges]:
             run(sql.refresh, (own_checksum, *cells[sql.gauges :], agent, key))
         else:
-            budget = self.budget(agent)
+            budget = self._budgets.get(agent) or self.budget(agent)
             budget.take_change(table, size_bytes, not before)
             key = key or self._insert("INSERT INTO row_keys VALUES (NULL, ?)", row.key)
             content = content or self._insert(sql.add_content, _digest(packed), key, checksum, *shared)
             if before:
                 run(sql.retire, (self.moment, agent, key))
                 sql.held[before[0]] -= 1
+                head = agent, key, content, self.moment, before[1] + 1, 0, own_checksum
             else:
                 state.rows += 1
                 budget.rows += 1
-            changes = before[1] + 1 if before else 1
-            is_initial = 0 if before or row.is_event or state.is_filled else 1
-            run(
-                sql.put,
-                (agent, key, content, self.moment, changes, is_initial, own_checksum, *cells[sql.shared :]),
-            )
+                head = (
+                    agent,
+                    key,
+                    content,
+                    self.moment,
+                    1,
+                    0 if row.is_event or state.is_filled else 1,
+                    own_checksum,
+                )
+            run(sql.put, head + cells[sql.shared :])
             sql.held[content] = sql.held.get(content, 0) + 1
             state.changed = self.moment
         state.verified = None
@@ -180,7 +191,7 @@ class RowStore:
     def flush(self, *, forgets_ids: bool = False) -> None:
         """Write the counts, and bound the caches. `forgets_ids` is needed before keys or contents are deleted."""
         states = [(agent, table.name, *astuple(state)) for (agent, table), state in self._states.items()]
-        self._db.executemany("REPLACE INTO host_tables VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", states)
+        self._db.executemany("REPLACE INTO host_tables VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", states)
         budgets = [(agent, *astuple(budget)) for agent, budget in self._budgets.items()]
         self._db.executemany("REPLACE INTO budgets VALUES (?, ?, ?, ?, ?)", budgets)
         self._states, self._budgets = {}, {}
@@ -198,9 +209,11 @@ class RowStore:
         while self._ordered_rows > MAX_ORDERED_ROWS:
             self.release(*next(iter(self._ordered)))
 
-    def _completed(self, agent: int, key: int, row: RowReport) -> tuple[Cell, ...]:
-        stored = self._run(self._sql[row.table].cells, (agent, key)).fetchone()
-        return tuple(old if new is None else new for old, new in zip(stored, row.cells, strict=True))
+    def _complete(self, agent: int, key: int, row: RowReport) -> None:
+        if stored := self._run(self._sql[row.table].cells, (agent, key)).fetchone():
+            row.cells = tuple(old if new is None else new for old, new in zip(stored, row.cells, strict=True))
+        else:
+            row.checksum = ""  # the next integrity check then fetches the whole row
 
     def _insert(self, statement: str, *values: object) -> int:
         return self._run(statement, values).lastrowid or 0
@@ -223,9 +236,10 @@ def _digest(packed: bytes) -> bytes:
     return blake2b(packed, digest_size=16).digest()
 
 
-def _packed_checksum(checksum: str) -> bytes | str:
+def _packed_checksum(checksum: str) -> bytearray | str:
+    """`sqlite3` binds a `bytearray` directly, but looks for an adapter for `bytes`."""
     try:
-        packed = bytes.fromhex(checksum)
+        packed = bytearray.fromhex(checksum)
     except ValueError:
         return checksum
     return packed if packed.hex() == checksum else checksum
