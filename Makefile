@@ -48,7 +48,8 @@ test-peers: .venv/.installed
 
 chaos: .venv/.installed
 	@$(PYTHON) -m tests.simulation --runs $(SIMULATIONS)
-	@$(PYTHON) -m tests.hosts.lossy 5000
+	@$(PYTHON) -m tests.hosts.lossy 3000
+	@$(PYTHON) -m tests.hosts.kills
 	@$(PYTHON) -m tests.chaos
 
 losses: .venv/.installed

@@ -182,6 +182,17 @@ def test_a_stopped_benchmark_leaves_no_node_behind(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+def test_inventory(tmp_path: Path) -> None:
+    result = measured(tmp_path, "inventory", "--start", "--agents", "2", "--seconds", "0.1")
+    assert value(result, "managers: messages sent again after a new connection") == 0
+    assert (
+        0
+        < value(result, "store: disk for each further host, 30 days")
+        < value(result, "store: disk for 2 hosts") / 2
+    )
+
+
+@pytest.mark.slow
 def test_lists(tmp_path: Path) -> None:
     result = measured(tmp_path, "list", "--start", "--agents", "30", "--runs", "1")
     assert value(result, "cluster_control -a: lines") >= 30

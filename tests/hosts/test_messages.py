@@ -11,7 +11,7 @@ import pytest
 
 from garrison.ground.errors import PeerError
 from garrison.hosts import tables
-from garrison.hosts.schema import time_of
+from garrison.hosts.schema import moment_of, time_of
 from garrison.hosts.tables import FILES, PACKAGES, PROCESSES
 from garrison.hosts.writing import budget
 from garrison.hosts.writing.batch import HostBatch, decode_host_batch, encode_host_batch
@@ -175,6 +175,12 @@ def test_checksums_that_never_match_are_reported_and_bounded(
 def test_a_repeated_batch_is_applied_once(lab: HostLab) -> None:
     batch = HostBatch("m1", 7, messages=[(1, "5", PlayedHost(1, 1).check().split(b":", 2)[2])])
     assert [len(lab.writer.apply(batch).answers) for _ in range(2)] == [1, 0]
+
+
+def test_a_node_with_a_clock_in_the_future_does_not_advance_the_store(lab: HostLab) -> None:
+    lab.writer.apply(HostBatch(moment=moment_of(START.replace(year=2099))), taken=moment_of(START))
+    lab.writer.commit("lab", 1)
+    assert time_of(lab.writer.position.moment) == START + timedelta(minutes=5)
 
 
 def test_other_entries_are_no_batches() -> None:

@@ -16,7 +16,9 @@ from garrison.cli.backup import archive_store
 from garrison.cli.backup.archive_store import HISTORY, KEYS, LIST, read_archive, write_archive
 from garrison.cli.main import main
 from garrison.ground.errors import StoreError
+from garrison.hosts.tables import PACKAGES
 from garrison.registry.model import Agent
+from tests.hosts.lab import HostLab
 from tests.support.cluster import Cluster, cluster
 from tests.support.peers.stock_agent import StockAgent
 
@@ -29,7 +31,10 @@ def agents(nodes: Cluster) -> dict[str, list[str]]:
 
 def test_a_cluster_comes_up_anew_from_its_backup(tmp_path: Path) -> None:
     file = tmp_path / "all.tar.gz"
-    with cluster(tmp_path / "one") as nodes:
+    with cluster(tmp_path / "one", start=False) as nodes:
+        with HostLab(nodes["m1"].home) as lab:
+            lab.put(1, PACKAGES, name="xz")
+        nodes.start()
         for name in ("web", "db", "gone"):
             nodes.change("m1", "add_agent", {"name": name})
         nodes.change("m1", "remove_agent", {"id": "003"})
@@ -54,6 +59,7 @@ def test_a_cluster_comes_up_anew_from_its_backup(tmp_path: Path) -> None:
         done = nodes.garrison("m1", "restore", str(file))
         assert done.returncode == 0 and "2 agents imported" in done.stdout, done.stdout + done.stderr
         nodes.wait(lambda: agents(nodes) == {"001": ["default", "g1"], "002": ["default"]}, what="its agents")
+        assert "all.tar.gz.hosts are restored" in done.stdout
         assert (nodes["m1"].home / "etc/rules/own.xml").read_bytes() == RULES
         nodes.wait(lambda: nodes.ask("m1", "status")["rules"] > 300, what="the rules are in use")
         again = nodes.garrison("m1", "restore", str(file))

@@ -7,6 +7,7 @@ The first entry creates the stream. Readers keep their own position, and read fr
 
 from __future__ import annotations
 
+from datetime import datetime
 from typing import NamedTuple
 
 import nats.js.errors
@@ -52,12 +53,14 @@ class EngineLog:
             raise EngineAway(f"{self._stream} has no leader")
         return LogSpan(info.config.description or "?", max(1, info.state.first_seq), info.state.last_seq)
 
-    async def read(self, sequence: int) -> bytes | None:
-        """Return an entry; None when the log does not have it."""
+    async def read(self, sequence: int) -> tuple[datetime, bytes] | None:
+        """Return an entry with the time at which the engine took it; None when the log does not have it."""
         session = self._connection.session()
         with session.operation(f"reading {self._stream}"):
             try:
-                return (await session.streams.get_msg(self._stream, sequence)).data or b""
+                message = await session.streams.get_msg(self._stream, sequence)
+                assert message.time is not None
+                return message.time, message.data or b""
             except nats.js.errors.NotFoundError as error:
                 if error.err_code != MESSAGE_ABSENT:
                     raise

@@ -123,7 +123,10 @@ class HostReplica:
         if is_adrift or self._clock.monotonic() >= self._compare_at:
             if await self._copy_better_store(span):
                 return True
-            self._compare_at = self._clock.monotonic() + COMPARE_EVERY_S
+            wait_s = (
+                POLL_S if is_adrift else COMPARE_EVERY_S
+            )  # a node with a better store may still be starting
+            self._compare_at = self._clock.monotonic() + wait_s
         if is_adrift and span.first > 1:
             log.warning(
                 "No live node has the host states before entry %d: agents send them again.", span.first

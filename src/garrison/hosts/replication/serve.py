@@ -29,7 +29,7 @@ from garrison.hosts.reader_load import read_hosts
 from garrison.hosts.replication.replica_sync import APPENDED, HostReplica
 from garrison.hosts.replication.replies_client import HostReplies
 from garrison.hosts.replication.sender_client import BatchSender
-from garrison.hosts.schema import SECOND, agent_text, moment_of, store_path
+from garrison.hosts.schema import SECOND, agent_text, moment_of, store_path, time_of
 from garrison.hosts.tables import HostTable
 from garrison.hosts.writing.batch import HostBatch, decode_host_batch
 from garrison.hosts.writing.upkeep_store import PRUNE_STEPS
@@ -92,7 +92,12 @@ class HostStates:
 
     def problems(self) -> list[str]:
         """Return the texts for the node's status."""
-        return [each for each in (self.replica.problem, self._sender.problem, self._overload) if each]
+        found = [each for each in (self.replica.problem, self._sender.problem, self._overload) if each]
+        if self.moment > moment_of(self._deps.clock.now()) + _DAY * SECOND:
+            found.append(
+                f"the host states are dated {time_of(self.moment):%Y-%m-%d}: check the clocks of all nodes"
+            )
+        return found
 
     def take(self, agent: str, queue: str, text: bytes, at: float) -> None:
         """Take a message of one of `batch.QUEUES`, which arrived at `at`, in Unix seconds."""
@@ -191,7 +196,7 @@ class HostStates:
             if not self._deps.is_registered(agent):
                 self.remove(agent)
         await self._erase_removed()
-        kept_since = moment_of(self._deps.clock.now()) - self._max_age_s * SECOND
+        kept_since = min(self.moment, moment_of(self._deps.clock.now())) - self._max_age_s * SECOND
         if kept_since - pruned_until >= _DAY * SECOND:
             for step in PRUNE_STEPS:
                 await self._order(HostBatch(pruned=step, kept_since=kept_since))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+
 import msgspec
 from msgspec import Struct
 
@@ -15,7 +17,7 @@ class ApplyEntries(Struct, tag=True):
 
     log: str
     last: int
-    entries: list[bytes]
+    entries: list[tuple[datetime, bytes]]
 
 
 class OpenStore(Struct, tag=True):

@@ -22,6 +22,7 @@ from garrison.hosts.replication.writer_orders import (
     WriterReply,
     frame_of,
 )
+from garrison.hosts.schema import moment_of
 from garrison.hosts.writing.batch import BATCH_FORMAT, decode_host_batch
 from garrison.hosts.writing.store import HostWriter
 from garrison.hosts.writing.upkeep_store import open_store, replace_store
@@ -29,9 +30,9 @@ from garrison.hosts.writing.upkeep_store import open_store, replace_store
 
 def _apply(writer: HostWriter, order: ApplyEntries) -> WriterReply:
     reply = WriterReply()
-    for entry in order.entries:
+    for taken_at, entry in order.entries:
         try:
-            reply.outcomes.append(writer.apply(decode_host_batch(entry)))
+            reply.outcomes.append(writer.apply(decode_host_batch(entry), moment_of(taken_at)))
         except PeerError as error:
             if entry[:1] > bytes([BATCH_FORMAT]):
                 raise

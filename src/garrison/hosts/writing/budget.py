@@ -14,6 +14,8 @@ from garrison.hosts.tables import PORTS, PROCESSES, HostTable
 MAX_ROWS = 300_000
 """Present rows of an agent. Halved: the 200,000 FIM entries that an agent may watch by default do not fit. Doubled:
 an integrity check may delay other agents twice as long."""
+ROW_KEY_BYTES = 256
+"""A row with a longer key counts as several rows, because a repair holds all keys in memory."""
 MAX_DAILY_BYTES = 128 << 20
 """Messages that change rows, in a day. Halved: a first scan of 200,000 entries takes two days. Doubled: a hostile
 agent fills twice as much disk."""

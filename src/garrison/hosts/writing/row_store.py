@@ -12,7 +12,7 @@ from msgspec.structs import astuple
 
 from garrison.hosts.schema import CHECKSUM, quoted
 from garrison.hosts.tables import FIM_TABLES, TABLES, HostTable
-from garrison.hosts.writing.budget import AgentBudget
+from garrison.hosts.writing.budget import ROW_KEY_BYTES, AgentBudget
 from garrison.hosts.writing.integrity import OrderedChecksums
 from garrison.hosts.writing.reports import RowReport
 
@@ -127,7 +127,7 @@ class RowStore:
                 head = agent, key, content, self.moment, before[1] + 1, 0, own_checksum
             else:
                 state.rows += 1
-                budget.rows += 1
+                budget.rows += 1 + len(row.key) // ROW_KEY_BYTES
                 head = (
                     agent,
                     key,
@@ -155,7 +155,7 @@ class RowStore:
         sql.held[before[0]] -= 1
         state = self.state(agent, table)
         state.rows, state.changed, state.verified = state.rows - 1, self.moment, None
-        self.budget(agent).rows -= 1
+        self.budget(agent).rows -= 1 + len(text) // ROW_KEY_BYTES
         if (ordered := self._ordered.get((agent, table))) is not None:
             ordered.delete(text)
             self._ordered_rows -= 1

@@ -7,6 +7,7 @@ import sqlite3
 from collections import OrderedDict
 
 from garrison.ground.errors import PeerError
+from garrison.hosts.schema import END_OF_TIME, SECOND
 from garrison.hosts.tables import (
     FIM_TABLES,
     NOT_APPLICABLE,
@@ -36,6 +37,9 @@ MAX_REPAIRS = 50_000
 MAX_ROUNDS = 24
 """Failed global checks in a row until the operator is told. Halved: busy hosts are reported. Doubled: a broken
 inventory is reported after two days."""
+MAX_AHEAD_S = 300
+"""A sender's clock before the engine's. Halved: rows may seem older than their events. Doubled: a wrong clock shifts the
+times of all changes by more."""
 _ROWS_IN_MEMORY = 10
 """Hashing this many rows in memory costs as much as reading one."""
 
@@ -51,8 +55,11 @@ class HostWriter:
         self._rows = RowStore(db, self.position.moment)
         self._repairs: OrderedDict[tuple[int, HostTable], TableRepair] = OrderedDict()
 
-    def apply(self, batch: HostBatch) -> BatchOutcome:
-        """Apply a batch, unless it repeats its sender's last one. Readers see it after `commit`."""
+    def apply(self, batch: HostBatch, taken: int = END_OF_TIME) -> BatchOutcome:
+        """Apply a batch, unless it repeats its sender's last one. Readers see it after `commit`.
+
+        The engine took the batch at `taken`. Moments never go back, so one sender's wrong clock must not advance them.
+        """
         db, rows, outcome = self._db, self._rows, BatchOutcome(batch.sender, batch.moment)
         if not db.in_transaction:
             db.execute("BEGIN IMMEDIATE")
@@ -60,7 +67,7 @@ class HostWriter:
         if db.execute("SELECT 1 FROM senders WHERE name = ? AND number = ?", sent).fetchone():
             return outcome
         db.execute("REPLACE INTO senders VALUES (?, ?)", sent)
-        rows.moment = max(rows.moment, batch.moment - 1)
+        rows.moment = max(rows.moment, min(batch.moment - 1, taken + MAX_AHEAD_S * SECOND))
         for agent, queue, text in batch.messages:
             try:
                 for report in read_reports(queue, text, rows.moment + 1):
