@@ -11,6 +11,7 @@ import contextlib
 import fcntl
 import io
 import json
+import math
 import os
 import signal
 import subprocess
@@ -23,7 +24,7 @@ from pathlib import Path
 
 from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import NotRunning, ask, find_home
-from garrison.cluster.questions.nodes import ReloadNode, ShowOwnStatus
+from garrison.cluster.questions.nodes import OwnStatus, ReloadNode, ShowOwnStatus
 from garrison.config.load import load_agent, load_kind, load_manager
 from garrison.ground import version
 from garrison.ground.errors import ConfigError, Refused, StoreError
@@ -342,8 +343,8 @@ def _launch(service: Service, print_line: Callable[[str], None]) -> str:
     state, output = service.home / AGENT_STATE, service.home / "logs/garrison.out"
     offset = output.stat().st_size if output.exists() else 0
     process, began_at, began = _spawn(service), time.time(), time.monotonic()
-    unrefused_s, is_told, problems = 0.0, False, ["it does not answer"]
-    while (waited_s := time.monotonic() - began) < START_TIMEOUT_S:
+    watch = _StartWatch(print_line)
+    while time.monotonic() - began < START_TIMEOUT_S:
         if process.poll() is not None:
             service.pid_file.unlink(missing_ok=True)
             return _last_words(output, offset) or f"the {service.kind} {exit_text(process.returncode)}"
@@ -353,23 +354,48 @@ def _launch(service: Service, print_line: Callable[[str], None]) -> str:
         else:
             with contextlib.suppress(NotRunning, Refused):
                 status = ask(service.home, ShowOwnStatus(), timeout_s=5.0)
-                problems = list(status.problems)
-                if not status.refusal:
-                    unrefused_s = waited_s
-                    if status.ready:
-                        return ""
-                    if text := missing_members_text(status.awaits, waited_s):
-                        print_line(text)
-                        return ""
-                    if status.engine == "away" and status.awaits and waited_s > ALONE_AFTER_S and not is_told:
-                        print_line(
-                            f"Waiting for the cluster engine at {status.awaits[0]}: is that node running and reachable?"
-                        )
-                        is_told = True
-                elif waited_s - unrefused_s > REFUSED_AFTER_S:
-                    return f"{status.refusal}. The node keeps trying: restart it after the correction"
+                if (outcome := watch.outcome(status, time.monotonic())) is not None:
+                    return outcome
         time.sleep(0.05)
-    return "; ".join([f"the {service.kind} runs, but is not ready after {START_TIMEOUT_S:g} s", *problems])
+    return "; ".join(
+        [f"the {service.kind} runs, but is not ready after {START_TIMEOUT_S:g} s", *watch.problems]
+    )
+
+
+class _StartWatch:
+    """Judges the answers of a node that starts. Times count from its first answer, after the ruleset has loaded."""
+
+    def __init__(self, print_line: Callable[[str], None]) -> None:
+        self.problems: Sequence[str] = ["it does not answer"]
+        self._print_line = print_line
+        self._answered_at = self._refused_at = math.inf
+        self._has_named_engine = False
+
+    def outcome(self, status: OwnStatus, now: float) -> str | None:
+        """Return the reason of a failure, an empty text for success, or None to wait."""
+        self.problems = status.problems
+        self._answered_at = min(self._answered_at, now)
+        self._refused_at = min(self._refused_at, now) if status.refusal else math.inf
+        if status.refusal:
+            lasts = now - self._refused_at >= REFUSED_AFTER_S
+            return (
+                f"{status.refusal}. The node keeps trying: restart it after the correction" if lasts else None
+            )
+        if status.ready:
+            return ""
+        waited_s = now - self._answered_at
+        if text := missing_members_text(status.awaits, waited_s):
+            self._print_line(text)
+            return ""
+        if (
+            status.engine == "away"
+            and status.awaits
+            and waited_s > ALONE_AFTER_S
+            and not self._has_named_engine
+        ):
+            self._print_line(f"Waiting for the cluster engine at {status.awaits[0]}: does that node run?")
+            self._has_named_engine = True
+        return None
 
 
 def _last_words(output: Path, offset: int) -> str:
@@ -383,7 +409,8 @@ def missing_members_text(members: Sequence[str], waited_s: float) -> str:
     if len(members) < 2 or waited_s <= ALONE_AFTER_S:
         return ""
     names = ", ".join(members)
-    return f"The node runs. It accepts agents when a majority of these nodes runs: {names}. Start the others."
+    needed = "A new cluster needs at least three of its members, and later a majority"
+    return f"The node runs, and waits for its cluster. {needed}: {names}. Start the others."
 
 
 def _end(pid: int) -> bool:

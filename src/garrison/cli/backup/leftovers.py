@@ -18,6 +18,7 @@ REASONS = {
     "active-response/bin": "scripts of active responses on the manager itself: copy your own to each node",
     "agentless": "checks of hosts without an agent: Garrison does not run them",
     "api/configuration": "users, roles and settings of the API: create them again",
+    "backup": "backups of the former manager: they stay in their folder",
     "etc/internal_options.conf": "stock defaults: not needed",
     "etc/local_internal_options.conf": "your internal options: copy the lines that you still need",
     "integrations": "integration scripts: copy your own to each node",
