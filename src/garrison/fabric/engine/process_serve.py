@@ -318,7 +318,7 @@ class Engine:
 
     def _member_at(self, address: str) -> str:
         """The log has addresses only. Where members have host names, any peer may be one of them."""
-        members = self._settings.members
+        members = self.settings.members
         if address in members:
             return address
         return "a peer" if any(":" not in each and each.strip("0123456789.") for each in members) else ""
