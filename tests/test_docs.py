@@ -13,7 +13,9 @@ from tests.test_layers import ORDER, SOURCE
 
 ROOT = Path(__file__).resolve().parents[1]
 PAGES = sorted([*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")])
-READMES = [(ROOT / name).read_text("utf-8") for name in ("README.md", "README.zh-CN.md")]
+TRANSLATIONS = {"README.md": "README.zh-CN.md"} | {
+    f"docs/{page.name}": f"docs/zh-CN/{page.name}" for page in sorted(ROOT.glob("docs/zh-CN/*.md"))
+}
 
 LINK = re.compile(r"\[[^\]]*\]\(([^)#\s]+)[^)]*\)")
 HEADING_LINK = re.compile(r"\[[^\]]*\]\(([^)#\s]*)#([^)\s]+)\)")
@@ -166,14 +168,23 @@ def test_each_class_of_weakness_has_a_test() -> None:
     assert all(TEST.search(row) for _, row in rows)
 
 
-def test_both_readmes_have_the_same_shape() -> None:
-    english, chinese = READMES
+@pytest.mark.parametrize("name", TRANSLATIONS)
+def test_a_translation_has_the_same_commands_and_shape(name: str) -> None:
+    english, chinese = ((ROOT / each).read_text("utf-8") for each in (name, TRANSLATIONS[name]))
     assert BLOCK.findall(english) == BLOCK.findall(chinese)
     shapes = [
         [line.split(" ")[0] for line in text.splitlines() if line.startswith(("#", "|", "* "))]
-        for text in READMES
+        for text in (english, chinese)
     ]
     assert shapes[0] == shapes[1]
+    inline = re.compile(r"`garrison [^`\n]+`")
+    assert name == "README.md" or set(inline.findall(english)) == set(inline.findall(chinese))
+
+
+def test_troubleshooting_quotes_messages_that_exist() -> None:
+    cells = re.findall(r"^\| (`.*?) \|", (ROOT / "docs/troubleshooting.md").read_text("utf-8"), re.MULTILINE)
+    code = "".join(path.read_text("utf-8") for path in SOURCE.rglob("*.py"))
+    assert cells and [text for text in re.findall("`(.+?)`", " ".join(cells)) if text not in code] == []
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))

@@ -72,6 +72,18 @@ def test_another_key_or_cluster_name_does_not_finish_the_handshake(
     asyncio.run(play())
 
 
+def test_members_with_different_keys_name_each_other_and_keep_running(tmp_path: Path) -> None:
+    async def play() -> None:
+        async with engines(tmp_path, 3) as (first, _, odd):
+            # No engine has started yet, because this task has not waited.
+            identity(odd.settings.tls_folder, "n2", ["127.0.2.3"], "f" * 32)
+            await until(lambda: odd.engine.foreign_members() == ["127.0.2.1", "127.0.2.2"])
+            await until(lambda: first.engine.foreign_members() == ["127.0.2.3"])
+            assert not first.task.done() and not odd.task.done()
+
+    asyncio.run(play())
+
+
 def test_a_killed_engine_is_started_again_and_watches_go_on(tmp_path: Path) -> None:
     async def play() -> None:
         async with engines(tmp_path) as members, linked(members[0], "one") as link:
