@@ -17,7 +17,7 @@ ORDER = (
     ("analysis", "fabric", "agent", "console"),
     ("alerts", "registry", "shared", "sigma"),
     ("history", "hosts"),
-    ("search", "rehearsal", "channel", "enrollment"),
+    ("search", "rehearsal", "vulnerabilities", "channel", "enrollment"),
     ("cluster",),
     ("pipeline", "outputs"),
     ("workers", "api"),

@@ -96,6 +96,16 @@ def answer_plainly(node: ApiNode) -> None:
         node.cluster.answers[question] = {"items": [], "total": 0}
     node.cluster.answers |= {
         "live_config": {},
+        **{
+            f"vulnerability_{name}": {"items": [], "total": 0}
+            for name in ("cves", "findings", "hosts", "updates")
+        },
+        "vulnerability_summary": {},
+        "vulnerability_trend": {"days": []},
+        "vulnerability_explain": Refused("no", 1307),
+        "feed_status": {},
+        "decisions": [],
+        "decide": Refused("no", 1307),
         "set_configuration": Refused("no", 1908),
         "ruleset_digest": "x",
         "api_config": {},

@@ -76,6 +76,9 @@ OTHERS = {
     "token": "9f31c0aa",
     "version": "2",
     "job": "0" * 16,
+    "decision": "0" * 16,
+    "cve": "CVE-2024-6387",
+    "field": "name",
     "digest": "a" * 64,
     "file": "etc/shared/blue/agent.conf",
     "agent_name": "web-1",
@@ -103,9 +106,12 @@ BODIES = {
     "logs": ["x"],
     "events": ["x"],
     "files": {"etc/rules/a.xml": "<group/>"},
+    "cve": "CVE-2024-6387",
+    "reason": "x",
     "indicators": ["192.0.2.1"],
 }
 CHANGES = {
+    "POST /x/v1/vulnerabilities/decisions": {"cve": "CVE-2024-6387", "kind": "false", "reason": "x"},
     "PUT /security/users/{user_id}": {"password": "Yet.Another.Passw0rd1"},
     "PUT /security/roles/{role_id}": {"name": "changed"},
     "PUT /security/policies/{policy_id}": {"name": "changed"},

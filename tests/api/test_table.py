@@ -26,6 +26,9 @@ from tests.support.reference import reference_path
 ROUTES = all_routes()
 LOG_IN = "/security/user/authenticate"
 PATH_VALUES = {
+    "decision": "0" * 16,
+    "cve": "CVE-2024-6387",
+    "field": "name",
     "agent_id": "001",
     "group_id": "default",
     "node_id": "node02",
@@ -61,7 +64,11 @@ def test_the_table_is_that_of_the_specification() -> None:
         (method, path): tuple(each.strip() for each in rights.split(",") if each.strip() != "-")
         for method, path, rights, _ in rows
     }
-    own = {(each.method, each.path): each for each in ROUTES if not each.path.startswith(("/x/", "/metrics"))}
+    own = {
+        (each.method, each.path): each
+        for each in ROUTES
+        if not each.path.startswith(("/x/", "/metrics", "/vulnerability"))
+    }
     assert len(wanted) == 182 and set(own) == set(wanted)
     for key, rights in wanted.items():
         asked = own[key].actions
@@ -153,6 +160,8 @@ _BODIES = {
 
 
 def _needed_body(route: Route) -> bytes:
+    if route.body and route.path.endswith("/decisions"):
+        return json.dumps({"cve": "CVE-2024-6387", "kind": "false", "reason": "x"}).encode()
     if route.body is None or route.body.content_type != JSON:
         return b""
     return json.dumps(
@@ -313,7 +322,7 @@ async def _attack(node: ApiNode, route: Route, chance: random.Random) -> None:
                 <= set(values)
                 <= {"title", "detail", "remediation", "error", "dapi_errors"}
             )
-        elif isinstance(values, dict) and "paths" not in values:
+        elif isinstance(values, dict) and not route.content_types:
             assert set(values) <= {"data", "message", "error"}, (route.path, values)
 
 

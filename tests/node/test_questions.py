@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
+from typing import get_origin
 
 import pytest
 from msgspec import inspect
@@ -62,7 +63,9 @@ def test_the_product_asks_every_row() -> None:
 def members(kind: inspect.Type, place: str) -> Iterator[tuple[str, bool]]:
     """(place, is required) of each member within a type. Every struct must be frozen and ignore unknown members."""
     match kind:
-        case inspect.StructType(cls) if not cls.__struct_config__.frozen or kind.forbid_unknown_fields:
+        case inspect.StructType(cls) if (
+            not (get_origin(cls) or cls).__struct_config__.frozen or kind.forbid_unknown_fields
+        ):
             pytest.fail(f"{cls.__name__} can change, or refuses the members of a later release")
         case inspect.StructType(fields=fields) | inspect.DataclassType(fields=fields):
             for each in fields:

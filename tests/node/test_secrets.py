@@ -21,6 +21,9 @@ INTEGRATION = (
     f"<integration><name>slack</name><hook_url>{HOOK}</hook_url><api_key>{API_KEY}</api_key></integration>"
 )
 NAMES = {
+    "decision": "0" * 16,
+    "cve": "CVE-2024-6387",
+    "field": "name",
     "agent_id": "001",
     "group_id": "default",
     "node_id": "m1",

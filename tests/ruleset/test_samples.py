@@ -135,8 +135,9 @@ def test_every_technique_is_one_of_attack() -> None:
 
 
 def test_levels_are_those_of_the_page() -> None:
-    assert all(rule.info.level <= 12 for rule in program().rules)
-    urgent = [rule.info for rule in program().rules if rule.info.level >= 12]
+    critical_vulnerability = 203506  # it has the level of its counterpart in 4.x
+    assert [rule.info.id for rule in program().rules if rule.info.level > 12] == [critical_vulnerability]
+    urgent = [rule.info for rule in program().rules if rule.info.level == 12]
     assert all(node_info.mitre is not None or b"agent_flooding" in node_info.groups for node_info in urgent)
 
 

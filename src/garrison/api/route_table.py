@@ -27,6 +27,9 @@ from garrison.api.ruleset.job_views import job_routes
 from garrison.api.ruleset.routes import ruleset_routes
 from garrison.api.security import session_views
 from garrison.api.security.routes import security_routes
+from garrison.api.vulnerabilities.decision_views import decision_routes
+from garrison.api.vulnerabilities.former_views import former_routes
+from garrison.api.vulnerabilities.views import finding_routes
 
 
 def all_routes() -> tuple[Route, ...]:
@@ -44,6 +47,7 @@ def all_routes() -> tuple[Route, ...]:
     found += stock_host_routes()
     found += mitre_routes()
     found += ruleset_routes()
+    found += former_routes()
     found.append(ingest_route())
     found += _own_routes(every)
     return tuple(found)
@@ -69,6 +73,8 @@ def _own_routes(all_routes: Callable[[], Iterable[Route]]) -> list[Route]:
         *cluster_routes(),
         *authoring_routes(),
         *job_routes(),
+        *finding_routes(),
+        *decision_routes(),
     ]
 
 

@@ -70,6 +70,14 @@ def _module(name: str) -> SubcommandModule:  # noqa: C901  one case for each com
             from garrison.cli.history import command as history
 
             return history
+        case "feeds":
+            from garrison.cli.vulnerabilities import feeds
+
+            return feeds
+        case "vulnerabilities":
+            from garrison.cli.vulnerabilities import command as vulnerabilities
+
+            return vulnerabilities
         case "sigma":
             from garrison.cli.sigma import command as sigma
 
@@ -163,6 +171,8 @@ HELP = {
     "alerts": "list alerts, show one, or follow new ones",
     "search": "list, count or export the alerts and events of all nodes",
     "history": "show the history of this node, or import alerts into it",
+    "feeds": "build, import or show the feed of vulnerabilities",
+    "vulnerabilities": "list, explain, decide or export the vulnerabilities of hosts",
     "sigma": "convert Sigma rules, update a set of them, or undo that",
     "rehearse": "show the alerts that changed rules would have raised in the past",
     "hunt": "search past events for a list of addresses, domains and hashes",

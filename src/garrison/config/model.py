@@ -349,6 +349,19 @@ class HistoryBucketConfig:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class FeedsConfig:
+    """`<feeds>` (ours): a node with a `url` fetches the vulnerability feed for the cluster."""
+
+    url: str = ""
+    signer: str = ""
+    proxy: str = ""
+    proxy_credentials: str = field(default="", repr=False)
+    interval_s: int = 86400
+    max_age_s: int = 14 * 86400
+    """Half reports sources that pause over holidays; twice leaves new CVEs unseen for a month. 0 means no limit."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class HistoryConfig:
     """`<history>` (ours): limits and copies of the sealed alerts and events."""
 
@@ -423,6 +436,7 @@ class ManagerConfig:
     outputs: tuple[OutputConfig, ...] = ()
     labels: tuple[LabelConfig, ...] = ()
     history: HistoryConfig = HistoryConfig()
+    feeds: FeedsConfig = FeedsConfig()
     rule_test: RuleTestConfig = RuleTestConfig()
     responding: RespondingConfig = RespondingConfig()
     internal: InternalOptions = InternalOptions()

@@ -25,6 +25,7 @@ from garrison.config.pushed import PushedLayer, report_forbidden, sections_of
 from garrison.config.sections import agent as agent_sections
 from garrison.config.sections import manager as manager_sections
 from garrison.config.sections.cluster import read_cluster
+from garrison.config.sections.feeds import read_feeds
 from garrison.config.sections.history import read_history
 from garrison.config.sections.reading import Faults, Section, warn_attributes
 from garrison.config.sections.response import read_agent_responding, read_responding
@@ -141,6 +142,7 @@ def parse_manager(
         remotes=remotes,
         ruleset=manager_sections.read_ruleset(take("ruleset")),
         labels=manager_sections.read_labels(sections.take("labels")),
+        feeds=read_feeds(sections.take("feeds")),
         history=read_history(sections.take("history")),
         rule_test=manager_sections.read_rule_test(take("rule_test")),
         responding=responding,

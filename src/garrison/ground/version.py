@@ -27,6 +27,7 @@ DATA_FORMATS = {
     "alerts": 1,  # logs/alerts, logs/archives, and the unwritten alerts in queue/
     "history": 1,  # names and columns of the Parquet files
     "outputs": 1,  # cursors and dead letters
+    "vulnerabilities": 1,  # etc/vulnerabilities and queue/feeds
 }
 """The version of each kind of data in a node's home. A release raises one when the release before would misread its
-files, and it still reads the version before. Release 0.2.0 wrote version 1 of all these."""
+files, and it still reads the version before. Release 0.2.0 wrote version 1 of each kind that it had."""

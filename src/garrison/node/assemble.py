@@ -59,7 +59,7 @@ from garrison.node.config_load import ConfigReload, read_ruleset
 from garrison.node.duties import SupervisedParts
 from garrison.node.engine_connection import make_engine, make_link
 from garrison.node.group_faults_collect import GroupFaults
-from garrison.node.host_states import make_host_states
+from garrison.node.host_states import make_host_states, make_vulnerabilities
 from garrison.node.jobs import make_jobs
 from garrison.node.parts import LazyPart, build_all
 from garrison.node.status import NodeStatus
@@ -75,6 +75,7 @@ from garrison.rehearsal.jobs_serve import NodeJobs
 from garrison.search.cluster_serve import AlertSearch
 from garrison.search.stream_serve import AlertStream
 from garrison.shared.sync import SharedFiles
+from garrison.vulnerabilities.serve import VulnerabilityService
 from garrison.workers.acceptor.client import AcceptorPool
 from garrison.workers.limits import ProcessPlan, plan_processes
 from garrison.workers.limits_load import read_limits
@@ -224,6 +225,7 @@ class Node:
     journal: LazyPart[JournalCommands] = LazyPart(
         lambda node: JournalCommands(node.command_deps, Journal(node.link, node.entropy), node.clock)
     )
+    vulnerabilities: LazyPart[VulnerabilityService] = LazyPart(make_vulnerabilities)
     jobs: LazyPart[NodeJobs] = LazyPart(make_jobs)
     backup: LazyPart[BackupCommands] = LazyPart(
         lambda node: BackupCommands(node.command_deps, node.clock, may_write=not node.is_restricted)

@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 SECTIONS = (
-    "global_ alerts cluster auth remotes ruleset labels history rule_test responding outputs internal".split()
-)
+    "global_ alerts cluster auth remotes ruleset labels feeds history rule_test responding outputs internal"
+).split()
 SHOWN_NAMES = {
     "global_": "global",
     "remotes": "remote",

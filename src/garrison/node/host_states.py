@@ -1,4 +1,4 @@
-"""Connects the host states to the other parts of a node."""
+"""Connects the host states and their vulnerabilities to the other parts of a node."""
 
 from __future__ import annotations
 
@@ -9,6 +9,9 @@ from garrison.cluster.control.delivery_client import Delivery
 from garrison.hosts.replication.serve import HostDependencies, HostStates
 from garrison.hosts.writing.batch import QUEUES
 from garrison.pipeline.event_batch import Event
+from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
+from garrison.vulnerabilities.folder_store import VulnerabilityFolder
+from garrison.vulnerabilities.serve import VulnerabilityService
 from garrison.wire.event_line import agent_in
 
 if TYPE_CHECKING:
@@ -53,3 +56,24 @@ def make_host_states(node: Node) -> HostStates:
     if node.gateway is not None:
         node.gateway.take_host_states = hosts.take_restricted
     return hosts
+
+
+def make_vulnerabilities(node: Node) -> VulnerabilityService:
+    """Return the service, and answer its questions from now on."""
+    return VulnerabilityService(
+        VulnerabilityDependencies(
+            folder=VulnerabilityFolder(node.home.root),
+            config=node.config.feeds,
+            clock=node.clock,
+            entropy=node.entropy,
+            link=node.link,
+            dispatcher=node.dispatcher,
+            shared=node.shared,
+            registry=node.registry,
+            analysis=node.analysis.pipeline,
+            is_restricted=node.is_restricted,
+            is_master=node.lease.is_held,
+            hosts_moment=lambda: node.hosts.moment,
+            run_noted=lambda question, who: node.journal.run(question, who),
+        )
+    )

@@ -215,6 +215,7 @@ async def _start_services(node: Node, level: _Level, clock: Clock) -> list[async
         "refused configuration": node.pushed.retry,
         "load": node.load.run,
         "jobs": node.jobs.run,
+        "vulnerabilities": node.vulnerabilities.run,
         "drain": node.draining.run,
         "balance": node.balancer.run,
         "leading members": node.membership.lead,
@@ -224,6 +225,8 @@ async def _start_services(node: Node, level: _Level, clock: Clock) -> list[async
         "history copies": node.history_copies.run,
         "search": node.alert_search.run,
     }
+    if node.config.feeds.url:
+        duties["feed fetch"] = node.vulnerabilities.fetch
     if node.logtest is not None:
         duties["log test"] = partial(node.logtest.run, sweep_every_s=node.config.rule_test.session_timeout_s)
     if node.admission is not None:

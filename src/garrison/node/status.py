@@ -201,6 +201,7 @@ class NodeStatus:
             *node.history.problems,
             *node.history_copies.problems,
             *node.hosts.problems(),
+            *node.vulnerabilities.problems(),
             *node.group_faults.problems(),
             *node.old_agents.problems(),
         ]

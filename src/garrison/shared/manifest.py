@@ -27,7 +27,13 @@ from msgspec import Meta
 
 from garrison.fabric.records import decode_record
 
-FOLDERS = {"etc/shared": "groups", "etc/rules": "rules", "etc/decoders": "decoders", "etc/lists": "lists"}
+FOLDERS = {
+    "etc/shared": "groups",
+    "etc/rules": "rules",
+    "etc/decoders": "decoders",
+    "etc/lists": "lists",
+    "etc/vulnerabilities": "vulnerabilities",
+}
 """Folder below the home -> the kind of change that listeners receive."""
 
 FILES = {"etc/authd.pass": "password"}
@@ -96,7 +102,7 @@ Tree = Mapping[str, SharedItem]
 
 
 def kind_of(path: str) -> str | None:
-    """`groups`, `rules`, `decoders`, `lists` or `password` for a path that may be shared; None for any other.
+    """The kind in FOLDERS or FILES for a path that may be shared; None for any other.
 
     Such a path is relative, below a folder of the catalogue, and has printable parts that do not begin with a dot.
     Generated bundles and temporary files of editors are not shared.
@@ -117,6 +123,11 @@ def _is_plain(rest: str) -> bool:
         _PART.fullmatch(part) and len(part.encode()) <= MAX_PART_BYTES for part in parts
     )
     return is_named_well and not _GENERATED.fullmatch(parts[-1])
+
+
+def is_feed_part(path: str) -> bool:
+    """True for a part of the vulnerability feed. Parts are large and change daily, so they have no versions."""
+    return kind_of(path) == "vulnerabilities" and path.endswith(".part")
 
 
 def is_generated(path: str) -> bool:

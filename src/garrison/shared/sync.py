@@ -115,7 +115,7 @@ class SharedFiles:
         self.settled = asyncio.Event()
 
     def on_change(self, listener: Callable[[str], None]) -> None:
-        """Calls `listener` with `groups`, `rules`, `decoders`, `lists` or `password` after such a file changed here."""
+        """Calls `listener` with the kind of a file (`manifest.kind_of`) after it changed here."""
         self._listeners.append(listener)
 
     async def run(self, stop: Stop) -> None:

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from garrison.fabric.link import Bucket, ClusterLink, FileStore
 from garrison.ground.errors import FabricError, PeerError
 from garrison.ground.log import printable
-from garrison.shared.manifest import SharedItem
+from garrison.shared.manifest import SharedItem, is_feed_part
 from garrison.shared.versions import (
     BUCKET,
     FileVersion,
@@ -41,6 +41,9 @@ class VersionStore:
         """
         try:
             bucket = await self._link.bucket(BUCKET)
+            if is_feed_part(path):
+                await self._forget(bucket, {decode_version(former).item.digest}, truth, files)
+                return
             before = await self.read(path)
             after = with_former(before, decode_version(former))
             await bucket.put(path, encode_versions(after))

@@ -111,6 +111,8 @@ async def drift_diff(call: Call, api: Api) -> Answer:
     kind, parts = kind_of(path), path.split("/")
     if kind == "groups":
         call.rights.demand("group:read", {"group:id": (parts[2],)})
+    elif kind == "vulnerabilities" and not call.rights.allows_all("syscollector:read", "agent:id"):
+        raise failure(4000, "this file needs syscollector:read on all agents")
     elif kind in FILES:
         action, resource = FILES[kind]
         call.rights.demand(action, {resource: (parts[-1],)})

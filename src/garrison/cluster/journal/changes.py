@@ -50,6 +50,9 @@ Kind = Literal[
     "agents rebalanced",
     "secret shown",
     "cluster recovered",
+    "feed imported",
+    "finding decided",
+    "decision removed",
 ]
 
 NODE_KINDS: frozenset[Kind] = frozenset(

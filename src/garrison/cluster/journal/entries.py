@@ -35,6 +35,7 @@ from garrison.cluster.questions.members import ChangeMembers, DismissNode
 from garrison.cluster.questions.recovery import ImportAgents, ImportOutcome, RecoverCluster, RecoveryOutcome
 from garrison.ground.log import printable
 from garrison.ground.questions import A, Question
+from garrison.vulnerabilities.questions import DecisionChange, FeedImport
 
 ORDER_KINDS: dict[type[OrderToAgents], Kind] = {
     RestartAgents: "agents restarted",
@@ -46,7 +47,7 @@ ORDER_KINDS: dict[type[OrderToAgents], Kind] = {
 
 def entry_of(asked: Question[A], answer: A) -> tuple[Kind, str] | None:
     """Return kind and text of the entry for a successful command; None when the command changed nothing."""
-    return _agent_entry(asked, answer) or _cluster_entry(asked, answer)
+    return _agent_entry(asked, answer) or _cluster_entry(asked, answer) or _vulnerability_entry(answer)
 
 
 def _agent_entry(asked: object, answer: object) -> tuple[Kind, str] | None:
@@ -89,6 +90,16 @@ def _cluster_entry(asked: object, answer: object) -> tuple[Kind, str] | None:
             return "master changed", f"{_shown(master)} after {_shown(former)}"
         case _, RebalancePreview(running=True, tolerance_percent=percent):
             return "agents rebalanced", f"to within {percent} %"
+    return None
+
+
+def _vulnerability_entry(answer: object) -> tuple[Kind, str] | None:
+    match answer:
+        case FeedImport(feed, is_new=True):
+            return "feed imported", f"{feed.summary.built:%Y-%m-%d %H:%M}, {feed.signer}"
+        case DecisionChange(added, removed) if changed := added or removed:
+            text = str(changed[0]) if len(changed) == 1 else ", ".join(each.cve for each in changed)
+            return "finding decided" if added else "decision removed", printable(text, 250)[:MAX_ABOUT]
     return None
 
 

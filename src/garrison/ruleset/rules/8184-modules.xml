@@ -240,3 +240,55 @@
     <group>pci_dss_2.2,nist_800_53_CM.1,</group>
   </rule>
 </group>
+
+<group name="vulnerability-detector,">
+  <rule id="203500" level="1" accuracy="0" noalert="1">
+    <decoded_as>json</decoded_as>
+    <location>vulnerability-detector$</location>
+    <description>Vulnerabilities: all events.</description>
+  </rule>
+
+  <rule id="203502" level="3">
+    <if_sid>203500</if_sid>
+    <field name="vulnerability.status" type="pcre2">^Solved$</field>
+    <options>no_full_log</options>
+    <description>$(vulnerability.package.name) no longer has the vulnerability $(vulnerability.cve).</description>
+    <group>pci_dss_11.2.1,nist_800_53_RA.5,</group>
+  </rule>
+
+  <rule id="203503" level="5">
+    <if_sid>203500</if_sid>
+    <field name="vulnerability.status" type="pcre2">^Active$</field>
+    <field name="vulnerability.severity" type="pcre2">^(?:Low)$</field>
+    <options>no_full_log</options>
+    <description>$(vulnerability.package.name) has the vulnerability $(vulnerability.cve) (low).</description>
+    <group>pci_dss_11.2.1,nist_800_53_RA.5,</group>
+  </rule>
+
+  <rule id="203504" level="7">
+    <if_sid>203500</if_sid>
+    <field name="vulnerability.status" type="pcre2">^Active$</field>
+    <field name="vulnerability.severity" type="pcre2">^(?:Medium|Untriaged)$</field>
+    <options>no_full_log</options>
+    <description>$(vulnerability.package.name) has the vulnerability $(vulnerability.cve) (medium or unrated).</description>
+    <group>pci_dss_11.2.1,nist_800_53_RA.5,</group>
+  </rule>
+
+  <rule id="203505" level="10">
+    <if_sid>203500</if_sid>
+    <field name="vulnerability.status" type="pcre2">^Active$</field>
+    <field name="vulnerability.severity" type="pcre2">^(?:High)$</field>
+    <options>no_full_log</options>
+    <description>$(vulnerability.package.name) has the vulnerability $(vulnerability.cve) (high).</description>
+    <group>pci_dss_11.2.1,nist_800_53_RA.5,</group>
+  </rule>
+
+  <rule id="203506" level="13">
+    <if_sid>203500</if_sid>
+    <field name="vulnerability.status" type="pcre2">^Active$</field>
+    <field name="vulnerability.severity" type="pcre2">^(?:Critical)$</field>
+    <options>no_full_log</options>
+    <description>$(vulnerability.package.name) has the vulnerability $(vulnerability.cve) (critical).</description>
+    <group>pci_dss_11.2.1,nist_800_53_RA.5,</group>
+  </rule>
+</group>

@@ -1,0 +1,1 @@
+"""Operations on findings, decisions and the feed. See docs/vulnerabilities.md."""

@@ -1,0 +1,142 @@
+"""Our own operations on decisions. A decision silences alerts, so a change needs the right to change rules."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import get_args
+
+from msgspec.structs import replace
+
+from garrison.api.agents.views import facts_of, required_row
+from garrison.api.http import envelope, formats
+from garrison.api.http.envelope import ApiReply, result_texts
+from garrison.api.http.errors import failure
+from garrison.api.http.listing import list_page, shape_of
+from garrison.api.http.parameters import BodyMember, Parameter, list_options, listing
+from garrison.api.http.routes import JSON, Body, Call, Route, route
+from garrison.api.ports import Api
+from garrison.api.vulnerabilities.views import CVE_ID, READ, ROOT, ask_here, named
+from garrison.ground.batches import batched
+from garrison.ground.errors import PeerError
+from garrison.ground.questions import Document, convert
+from garrison.vulnerabilities.decisions import (
+    DecisionKind,
+    FindingDecision,
+    Justification,
+    from_openvex,
+    to_openvex,
+)
+from garrison.vulnerabilities.questions import ChangeDecisions, ListDecisions
+
+MAX_IN_CALL = 80
+"""Halved, a large document takes twice as long. Doubled, decisions with long texts do not fit a call to the master."""
+
+_CHANGE = "rules:update"
+_SHAPE = shape_of([*FindingDecision.__struct_fields__, "agent_name", "is_expired"], ident="id", order="-at")
+_MEMBERS = (
+    BodyMember(name="cve", form=CVE_ID, maximum=21, required=True),
+    BodyMember(name="kind", choices=get_args(DecisionKind), required=True),
+    BodyMember(name="reason", maximum=1000, required=True),
+    BodyMember(name="until", form=formats.form("day", r"[0-9]{4}-[0-9]{2}-[0-9]{2}", 10), maximum=10),
+    BodyMember(name="justification", choices=get_args(Justification)),
+    BodyMember(name="agent", form=formats.AGENT_ID, maximum=8),
+    BodyMember(name="group", form=formats.GROUP, maximum=255),
+    BodyMember(name="package", maximum=255),
+    BodyMember(name="version", maximum=255),
+)
+
+
+def decision_routes() -> list[Route]:
+    """The operations on decisions, one by one and as OpenVEX."""
+    both = f"{READ} {_CHANGE}"
+    one = Parameter(name="decision", form=formats.form("decision", r"[0-9a-f]{16}", 16), required=True)
+    return [
+        route(f"GET {ROOT}/decisions", READ, "decisions about findings", _list, query=listing()),
+        route(f"POST {ROOT}/decisions", both, "decide about a CVE", _add, body=Body(members=_MEMBERS)),
+        route(f"DELETE {ROOT}/decisions/{{decision}}", both, "remove a decision", _remove, path=[one]),
+        route(f"GET {ROOT}/openvex", READ, "valid decisions as OpenVEX", _export, content_types=(JSON,)),
+        route(
+            f"POST {ROOT}/openvex", both, "add decisions from OpenVEX", _import, body=Body(is_any_object=True)
+        ),
+    ]
+
+
+def _may_decide(call: Call, api: Api, decision: FindingDecision) -> bool:
+    """A group may get further members, so it needs the right on all agents, as the fleet does."""
+    if decision.agent:
+        return call.rights.allows(READ, facts_of(api, decision.agent))
+    return call.rights.allows_all(READ, "agent:id")
+
+
+def _demand(call: Call, api: Api, decisions: Sequence[FindingDecision]) -> None:
+    call.rights.demand(_CHANGE)
+    call.rights.demand_somewhere(READ)
+    if not all(_may_decide(call, api, each) for each in decisions):
+        raise failure(
+            4000, f"a decision needs {READ} on its agent, or on all agents for a group or the fleet"
+        )
+
+
+async def _visible(call: Call, api: Api) -> list[FindingDecision]:
+    call.rights.demand_somewhere(READ)
+    return [
+        each
+        for each in await ask_here(api, ListDecisions())
+        if each.scope == "fleet"
+        or _may_decide(call, api, each)
+        or (each.group and call.rights.allows(READ, {"agent:group": (each.group,)}))
+    ]
+
+
+async def _list(call: Call, api: Api) -> Document:
+    items = [
+        named(api, each) | {"is_expired": not each.holds_at(call.at)} for each in await _visible(call, api)
+    ]
+    page = list_page(items, list_options(call.values), _SHAPE, call.at)
+    return envelope.list_result(page.items, None, result_texts("decisions", "were returned"), page.total)
+
+
+async def _publish(call: Call, api: Api, decisions: Sequence[FindingDecision]) -> list[FindingDecision]:
+    """Check all decisions, then add them."""
+    decisions = [replace(each, agent=each.agent and f"{int(each.agent):03d}") for each in decisions]
+    _demand(call, api, decisions)
+    for each in decisions:
+        if each.agent:
+            required_row(call, api, READ, each.agent)
+        if each.group and not api.groups.group_exists(each.group):
+            raise failure(1710, f"there is no group {each.group[:60]!r}")
+    added: list[FindingDecision] = []
+    for some in batched(decisions, MAX_IN_CALL):
+        added += (await api.cluster.do(ChangeDecisions(some), call.who)).added
+    return added
+
+
+async def _add(call: Call, api: Api) -> Document:
+    _demand(call, api, ())
+    try:
+        decision = convert(call.body, FindingDecision)
+    except PeerError as error:
+        raise failure(1307, error.reason) from error
+    if not decision.holds_at(call.at):
+        raise failure(1307, f"until: {decision.until} is in the past")
+    return envelope.data_result(named(api, *await _publish(call, api, [decision])))
+
+
+async def _remove(call: Call, api: Api) -> Document:
+    found = [each for each in await _visible(call, api) if each.id == call["decision"]]
+    _demand(call, api, found)
+    if not found:
+        raise failure(1307, f"there is no decision {call['decision']}", status=404)
+    await api.cluster.do(ChangeDecisions(remove=found[0].id), call.who)
+    return envelope.data_result(named(api, found[0]))
+
+
+async def _export(call: Call, api: Api) -> ApiReply:
+    valid = [each for each in await _visible(call, api) if each.holds_at(call.at)]
+    return envelope.answer(to_openvex(valid, call.caller.user.name, call.at), is_pretty=call["pretty"])
+
+
+async def _import(call: Call, api: Api) -> Document:
+    _demand(call, api, ())
+    decisions, left_out = await api.thread_pool(lambda: from_openvex(call.body))
+    return envelope.data_result({"added": len(await _publish(call, api, decisions)), "left_out": left_out})

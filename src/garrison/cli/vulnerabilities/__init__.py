@@ -1,0 +1,1 @@
+"""`garrison feeds` and `garrison vulnerabilities`."""

@@ -1,0 +1,222 @@
+"""`garrison vulnerabilities`: lists, explains, decides and exports findings, through the operations of the API."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from pathlib import Path
+from typing import Any, get_args
+
+from garrison.cli.agents import agent_id_of
+from garrison.cli.target.client import CommandTarget, ItemPage, QueryValues
+from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.terminal.output import add_json_option, print_table
+from garrison.cli.vulnerabilities import judge
+from garrison.cli.vulnerabilities.texts import explanation_lines
+from garrison.cluster.control.client import print_json
+from garrison.ground.clock import SystemClock
+from garrison.ground.errors import PeerError, Refused
+from garrison.ground.log import printable
+from garrison.ground.questions import Document, decode, plain
+from garrison.vulnerabilities import exports
+from garrison.vulnerabilities.decisions import FindingDecision, Justification, to_openvex
+from garrison.vulnerabilities.questions import MAX_ITEMS
+from garrison.vulnerabilities.reports import CveExplanation, FeedStatus, HostFinding
+
+ROOT = "/x/v1/vulnerabilities"
+_COLUMNS = {
+    "": "cve severity cvss epss kev hosts hosts_with_fix packages",
+    "/findings": "cve severity epss kev agent_name package version fixed_version since",
+    "/hosts": "agent agent_name release findings exploited critical high fixable not_judged",
+    "/updates": "source release version hosts findings exploited worst_cve",
+    "/decisions": "id cve package agent_name group kind until who reason",
+}
+_HOST = "an agent's id or name"
+_PAGE = 5000
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the commands of `garrison vulnerabilities`."""
+    actions = parser.add_subparsers(dest="action", required=True, metavar="COMMAND")
+    lists = [
+        actions.add_parser("list", help="list the CVEs of the fleet, or the findings of a host or a CVE"),
+        actions.add_parser("hosts", help="list hosts, the most exposed first"),
+        actions.add_parser("updates", help="list the package updates that close the most findings"),
+    ]
+    for each in lists:
+        _add_filters(each)
+    explain = actions.add_parser("explain", help="show the whole chain behind a verdict")
+    export = actions.add_parser("export", help="print a host's findings as CSV or CycloneDX")
+    for each in (explain, export):
+        each.add_argument("host", metavar="HOST", help=_HOST)
+    explain.add_argument("cve", metavar="CVE", type=str.upper, help="such as CVE-2024-6387")
+    export.add_argument(
+        "--format", choices=("csv", "cyclonedx"), default="csv", help="(default: %(default)s)"
+    )
+    for each in (*lists, explain, export):
+        each.add_argument("--as-of", metavar="TIME", help="a past time, such as 2026-11-30 or 7d")
+        each.add_argument(
+            "--knowledge", choices=("today", "then"), help="judge by today's feed (default) or by that time's"
+        )
+    _add_decision(actions.add_parser("decide", help="close findings with a reason"))
+    one = actions.add_parser(
+        "decisions", help="list, remove, export or import decisions"
+    ).add_mutually_exclusive_group()
+    one.add_argument("--remove", metavar="ID", help="remove this decision")
+    one.add_argument("--openvex", action="store_true", help="print the valid decisions as OpenVEX")
+    one.add_argument(
+        "--import", dest="file", type=Path, metavar="FILE", help="add the decisions of an OpenVEX file"
+    )
+    for each in actions.choices.values():
+        add_json_option(each)
+        add_target_options(each)
+    judge.add_arguments(actions.add_parser("judge", help="judge rows of package and CVE, without a node"))
+
+
+def _add_filters(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("host", nargs="?", metavar="HOST", help=_HOST)
+    parser.add_argument("--group", help="only hosts of this group")
+    parser.add_argument("--cve", type=str.upper, help="only this CVE")
+    parser.add_argument("--package", help="only this binary or source package")
+    parser.add_argument("--severity", type=str.lower, help="only these, such as critical,high")
+    parser.add_argument("--exploited", action="store_true", help="only CVEs in CISA's catalog")
+    parser.add_argument("--fixable", action="store_true", help="only findings with a fixed version")
+    parser.add_argument("--state", choices=("open", "decided", "all"), help="(default: open)")
+    parser.add_argument("--limit", type=int, default=50, metavar="N", help="rows (default: %(default)s)")
+
+
+def _add_decision(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("cve", metavar="CVE", type=str.upper, help="such as CVE-2024-6387")
+    parser.add_argument("kind", choices=("accepted", "not-affected", "false"), help="the decision")
+    parser.add_argument("--reason", required=True, help="one sentence for the journal")
+    parser.add_argument("--until", metavar="DAY", help="the last valid day; accepted needs one")
+    parser.add_argument("--package", help="only this binary or source package")
+    parser.add_argument("--justification", choices=get_args(Justification)[1:], help="the label for OpenVEX")
+    scope = parser.add_mutually_exclusive_group(required=True)
+    scope.add_argument("--host", help=_HOST)
+    scope.add_argument("--group", help="all hosts of this group")
+    scope.add_argument("--fleet", action="store_true", help="all hosts")
+
+
+def run(options: argparse.Namespace) -> int:
+    """Return 0 after success, also if there are findings."""
+    if options.action == "judge":
+        return judge.run(options)
+    target = find_target(options)
+    if options.action == "decisions":
+        _decisions(target, options)
+        return 0
+    agent = None if options.host is None else agent_id_of(target, options.host)
+    if options.action == "decide":
+        _decide(target, agent, options)
+        return 0
+    if not target.call("GET", f"{ROOT}/feeds", kind=FeedStatus).built:
+        raise Refused("The cluster has no feed. Run garrison feeds build, then garrison feeds import FILE.")
+    time = {"as_of": options.as_of, "knowledge": options.knowledge, "wait_for_complete": True}
+    if options.action == "explain":
+        found = target.call("GET", f"{ROOT}/hosts/{agent}/cves/{options.cve}", time, kind=CveExplanation)
+        _print(options, found, *explanation_lines(options.host, found))
+        return 0
+    query = {**time, "agents_list": agent}
+    if agent and options.action != "hosts":
+        _tell_gaps(target, query, options.host)
+    if options.action != "export":
+        _list(target, query, options)
+        return 0
+    findings = _all_items(target, "/findings", {**query, "state": "all"}, ItemPage[HostFinding])
+    if options.format == "csv" and not options.json:
+        sys.stdout.write(exports.to_csv(findings).decode())
+    else:
+        print_json(exports.to_cyclonedx(findings, options.host, SystemClock().now()))
+    return 0
+
+
+def _print(options: argparse.Namespace, value: object, *lines: str) -> None:
+    if options.json:
+        print_json(plain(value))
+    else:
+        print(*(printable(line, None) for line in lines), sep="\n")
+
+
+def _tell_gaps(target: CommandTarget, query: QueryValues, host: str) -> None:
+    """An empty list must not look like a clean host if the host was not judged."""
+    page = target.call("GET", f"{ROOT}/hosts", query, kind=ItemPage[Document])
+    if not page.affected_items:
+        raise Refused(
+            f"{host}: "
+            + (
+                page.failed_items[0].error.message
+                if page.failed_items
+                else "no inventory is known for that time"
+            )
+        )
+    for line in page.affected_items[0]["not_judged"]:
+        print(printable(line, None), file=sys.stderr)
+
+
+def _all_items(target: CommandTarget, path: str, query: QueryValues, kind: object) -> list[Any]:
+    items: list[Any] = []
+    for offset in range(0, MAX_ITEMS, _PAGE):
+        page = target.call("GET", ROOT + path, {**query, "offset": offset, "limit": _PAGE}, kind=kind)
+        items += page.affected_items
+        if len(items) >= page.total_affected_items:
+            break
+    return items
+
+
+def _table(path: str, items: list[Document], options: argparse.Namespace) -> None:
+    if options.json:
+        print_json(items)
+        return
+    columns = _COLUMNS[path].split()
+    rows = (
+        [" ".join(cell) if isinstance(cell, list) else cell for cell in map(each.get, columns)]
+        for each in items
+    )
+    print_table([name.replace("agent_name", "host").replace("_", " ") for name in columns], rows)
+
+
+def _list(target: CommandTarget, query: QueryValues, options: argparse.Namespace) -> None:
+    path = (
+        f"/{options.action}"
+        if options.action != "list"
+        else "/findings"
+        if options.host or options.cve
+        else ""
+    )
+    filters = {
+        "group": options.group, "cve": options.cve, "package": options.package, "severity": options.severity,
+        "exploited": options.exploited, "fixable": options.fixable, "state": options.state, "limit": options.limit,
+    }  # fmt: skip
+    page = target.call("GET", ROOT + path, {**query, **filters}, kind=ItemPage[Document])
+    _table(path, page.affected_items, options)
+    if page.total_affected_items > len(page.affected_items):
+        print(f"{len(page.affected_items)} of {page.total_affected_items}; see --limit", file=sys.stderr)
+
+
+def _decide(target: CommandTarget, agent: str | None, options: argparse.Namespace) -> None:
+    given = {
+        "cve": options.cve, "kind": options.kind.replace("-", "_"), "reason": options.reason, "until": options.until,
+        "agent": agent, "group": options.group, "package": options.package, "justification": options.justification,
+    }  # fmt: skip
+    body = {name: value for name, value in given.items() if value is not None}
+    made = target.call("POST", f"{ROOT}/decisions", body=body, kind=FindingDecision)
+    _print(options, made, f"Decision {made.id}: {made}")
+
+
+def _decisions(target: CommandTarget, options: argparse.Namespace) -> None:
+    if options.remove:
+        gone = target.call("DELETE", f"{ROOT}/decisions/{options.remove}", kind=FindingDecision)
+        _print(options, gone, f"Removed: {gone}")
+    elif options.file:
+        try:
+            document = decode(options.file.read_bytes(), Document)
+        except PeerError as error:
+            raise Refused(f"{options.file}: {error.reason}") from error
+        done = target.call("POST", f"{ROOT}/openvex", body=document, kind=dict[str, int])
+        _print(options, done, f"Decisions added: {done['added']}. Statements left out: {done['left_out']}.")
+    elif options.openvex:
+        now, decisions = SystemClock().now(), _all_items(target, "/decisions", {}, ItemPage[FindingDecision])
+        print_json(to_openvex([each for each in decisions if each.holds_at(now)], "Garrison", now))
+    else:
+        _table("/decisions", _all_items(target, "/decisions", {}, ItemPage[Document]), options)

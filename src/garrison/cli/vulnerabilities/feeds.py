@@ -1,0 +1,167 @@
+"""`garrison feeds`: builds the signed feed file, imports it into a cluster, and shows its age."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from functools import partial
+from pathlib import Path
+
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import (
+    Encoding,
+    NoEncryption,
+    PrivateFormat,
+    load_pem_private_key,
+)
+
+from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.terminal.output import add_json_option, print_table
+from garrison.cluster.control.client import add_home_option, ask, find_home, print_json
+from garrison.cluster.control.context_store import contexts_path
+from garrison.config.model import FeedsConfig
+from garrison.ground.clock import SystemClock
+from garrison.ground.entropy import SystemEntropy
+from garrison.ground.errors import StoreError
+from garrison.ground.files import make_folder, write_new
+from garrison.ground.log import printable
+from garrison.ground.questions import plain
+from garrison.vulnerabilities.feed_policy import source_statuses
+from garrison.vulnerabilities.feeds.file_store import FeedFile
+from garrison.vulnerabilities.feeds.model import SOURCES, FeedError
+from garrison.vulnerabilities.process_client import MAX_REQUEST_S
+from garrison.vulnerabilities.questions import PIECE_BYTES, ImportFeed, SendFeedPiece
+from garrison.vulnerabilities.reports import FeedStatus
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the commands of `garrison feeds`."""
+    actions = parser.add_subparsers(dest="action", required=True, metavar="COMMAND")
+    build = actions.add_parser("build", help="read the distributions' advisories and write one signed file")
+    build.add_argument(
+        "--from", dest="folder", type=Path, metavar="FOLDER", help="read the sources here, without downloads"
+    )
+    build.add_argument(
+        "--out", type=Path, default="garrison.feed", metavar="FILE", help="(default: %(default)s)"
+    )
+    build.add_argument(
+        "--source", action="append", choices=sorted(SOURCES), help="only this source; may be repeated"
+    )
+    build.add_argument(
+        "--key",
+        type=Path,
+        metavar="FILE",
+        help="the private key, made if absent (default: ~/.config/garrison/feeds.key)",
+    )
+    load = actions.add_parser("import", help="give a feed file to all nodes")
+    load.add_argument("file", type=Path, metavar="FILE", help="the result of garrison feeds build")
+    load.add_argument("--signer", default="", metavar="KEY", help="trust this public key from now on")
+    load.add_argument("--allow-older", action="store_true", help="accept older data or fewer sources")
+    add_home_option(load)
+    status = actions.add_parser("status", help="show date and record count of each source")
+    status.add_argument(
+        "--feeds", type=Path, metavar="FILE", help="show this file instead of the cluster's feed"
+    )
+    add_target_options(status)
+    for each in actions.choices.values():
+        add_json_option(each)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Return 0 after success. `status` returns 1 without a feed, for an old source, and for a failing fetch."""
+    if options.action == "import":
+        _import(options)
+        return 0
+    if options.action == "build":
+        _build(options)
+        _print_status(_status_of(options.out), options)
+        return 0
+    if options.feeds:
+        status = _status_of(options.feeds)
+    else:
+        status = find_target(options).call("GET", "/x/v1/vulnerabilities/feeds", kind=FeedStatus)
+    _print_status(status, options)
+    return int(not status.built or bool(status.problems) or any(each.is_old for each in status.sources))
+
+
+def _note(text: str) -> None:
+    print(printable(text, 500), file=sys.stderr)
+
+
+def _signing_key(path: Path) -> Ed25519PrivateKey:
+    if not path.exists():
+        make_folder(path.parent, 0o700)
+        new = Ed25519PrivateKey.generate().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+        if write_new(path, new, 0o600):
+            _note(f"Made the signing key {path}. Keep it: a cluster expects the same key for all feeds.")
+    try:
+        key = load_pem_private_key(path.read_bytes(), None)
+    except (ValueError, TypeError, UnsupportedAlgorithm):
+        key = None
+    if not isinstance(key, Ed25519PrivateKey):
+        raise FeedError(f"{path} is not an Ed25519 private key in PEM form without a password")
+    return key
+
+
+def _build(options: argparse.Namespace) -> None:
+    from garrison.vulnerabilities.feeds.build_store import build_feed
+
+    if options.out.is_dir() or not options.out.parent.is_dir():
+        raise FeedError(f"--out {options.out} must name a file in an existing folder")
+    try:
+        key = _signing_key(options.key or contexts_path().with_name("feeds.key"))
+    except (StoreError, OSError) as error:
+        if options.key:
+            raise
+        _note(f"The feed gets a key that is not kept ({error}). Keep one with --key FILE.")
+        key = Ed25519PrivateKey.generate()
+    sources, folder = sorted(set(options.source or SOURCES)), options.folder or Path(f"{options.out}.sources")
+    if not options.folder:
+        import httpx
+
+        from garrison.vulnerabilities.feeds.download_client import download_source
+
+        with httpx.Client(follow_redirects=True) as client:
+            for source in sources:
+                _note(f"Downloading {source} into {folder}")
+                download_source(client, source, folder)
+    build_feed(folder, options.out, key, SystemClock().now(), _note, sources)
+
+
+def _import(options: argparse.Namespace) -> None:
+    FeedFile(options.file)  # the node checks it again, but it does not know the file's name
+    home, upload = find_home(options.home), SystemEntropy().bytes(8).hex()
+    with options.file.open("rb") as file:
+        for piece in iter(partial(file.read, PIECE_BYTES), b""):
+            ask(home, SendFeedPiece(upload, piece))
+    done = ask(home, ImportFeed(upload, options.signer, options.allow_older), timeout_s=MAX_REQUEST_S)
+    if options.json:
+        print_json(plain(done))
+    else:
+        state = "now has" if done.is_new else "already has"
+        print(f"The cluster {state} the feed of {done.feed.summary.built:%Y-%m-%d %H:%M} UTC.")
+        print(f"Trusted signer: {done.feed.signer}")
+
+
+def _status_of(path: Path) -> FeedStatus:
+    feed = FeedFile(path)
+    sources = source_statuses(feed.summary, SystemClock().now(), FeedsConfig().max_age_s)
+    return FeedStatus(feed.summary.built, None, feed.key, sources)
+
+
+def _print_status(status: FeedStatus, options: argparse.Namespace) -> None:
+    if options.json:
+        print_json(plain(status))
+        return
+    if status.built:
+        rows = [
+            (each.name, each.date, each.records, each.skipped, "OLD" if each.is_old else "ok")
+            for each in status.sources
+        ]
+        print_table(("source", "date", "records", "malformed", "age"), rows)
+        print(f"Built: {status.built:%Y-%m-%d %H:%M} UTC\nSigner: {status.signer}")
+    else:
+        print("The cluster has no feed. Run garrison feeds build, then garrison feeds import FILE.")
+    for problem in status.problems:
+        _note(problem)

@@ -1,0 +1,131 @@
+"""The commands that change the feed and the decisions. Both are shared files, which the master publishes."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+import msgspec
+from msgspec.structs import replace
+
+from garrison.fabric.dispatcher import handler
+from garrison.ground.errors import Refused, StoreError
+from garrison.ground.questions import Acknowledged, encode
+from garrison.shared.manifest import MAX_FILE_BYTES
+from garrison.vulnerabilities.decisions import MAX_DECISIONS, DecisionFile, FindingDecision, stamped
+from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
+from garrison.vulnerabilities.feed_policy import check_successor
+from garrison.vulnerabilities.findings.messages import FeedCheckRequest
+from garrison.vulnerabilities.folder_store import DECISIONS, FEED, part_path
+from garrison.vulnerabilities.process_client import FindingClient
+from garrison.vulnerabilities.questions import (
+    PART_BYTES,
+    ChangeDecisions,
+    DecisionChange,
+    FeedImport,
+    ImportFeed,
+    ListDecisions,
+    PublishDecisions,
+    PublishedFeed,
+    PublishFeed,
+    SendFeedPiece,
+)
+
+
+class VulnerabilityCommands:
+    """The handlers on the asked node and on the master."""
+
+    def __init__(self, deps: VulnerabilityDependencies, client: FindingClient) -> None:
+        self._deps = deps
+        self._client = client
+        self._folder = deps.folder
+        self._publishing = asyncio.Lock()
+
+    @handler
+    async def _piece(self, asked: SendFeedPiece) -> Acknowledged:
+        self._deps.require_trusted()
+        await asyncio.to_thread(self._folder.append, asked.upload, asked.content)
+        return Acknowledged()
+
+    @handler
+    async def _import(self, asked: ImportFeed) -> FeedImport:
+        deps, upload, parts = self._deps, self._folder.upload(asked.upload), []
+        deps.require_trusted()
+        try:
+            feed = await self._client.ask(FeedCheckRequest(asked.upload, deps.clock.now()), PublishedFeed)
+            order = PublishFeed(
+                feed, asked.signer or deps.config.signer, asked.allows_older, asked_by=asked.asked_by
+            )
+            self._replaced_by(order)  # so that a refused feed never reaches the engine
+            with upload.open("rb") as file:
+                while part := await asyncio.to_thread(file.read, PART_BYTES):
+                    parts.append(await deps.shared.changes.put_content(part))
+        finally:
+            upload.unlink(missing_ok=True)
+        done = await deps.dispatcher.ask_master(replace(order, feed=replace(feed, parts=tuple(parts))))
+        await deps.shared.until_here(FEED, lambda _: self._folder.published() == done.feed)
+        return done
+
+    def _replaced_by(self, asked: PublishFeed) -> PublishedFeed | None:
+        """Return the present feed, if the new one may replace it."""
+        try:
+            present = self._folder.published()
+        except StoreError as error:
+            if not asked.signer:
+                raise Refused(
+                    f"{error}. The trusted key is lost with it: name it with --signer.", 1307
+                ) from error
+            present = None
+        check_successor(present, asked)
+        return present
+
+    @handler
+    async def _publish_feed(self, asked: PublishFeed) -> FeedImport:
+        """The parts come first and the old ones go last, so that each step leaves a whole feed."""
+        async with self._publishing:
+            await self._catch_up()
+            present, changes = self._replaced_by(asked), self._deps.shared.changes
+            feed = present if present and present.digest == asked.feed.digest else asked.feed
+            for digest in feed.parts:
+                await changes.change_file(part_path(digest), digest, who=asked.asked_by)
+            await self._write(FEED, feed, asked.asked_by)
+            for path in self._folder.parts() - set(map(part_path, feed.parts)):
+                await changes.change_file(path, None)
+        return FeedImport(feed, is_new=feed is not present)
+
+    @handler
+    async def _decisions(self, asked: ListDecisions) -> Sequence[FindingDecision]:
+        return self._folder.decisions()
+
+    @handler
+    async def _decide(self, asked: ChangeDecisions) -> DecisionChange:
+        self._deps.require_trusted()
+        done = await self._deps.dispatcher.ask_master(PublishDecisions(asked))
+        await self._deps.shared.until_here(DECISIONS, lambda here: here == done.digest)
+        return done
+
+    @handler
+    async def _publish_decisions(self, asked: PublishDecisions) -> DecisionChange:
+        change = asked.change
+        async with self._publishing:
+            await self._catch_up()
+            known = {each.id: each for each in self._folder.decisions()}
+            added = [stamped(each, change.asked_by, self._deps.clock.now()) for each in change.add]
+            removed = [known.pop(change.remove)] if change.remove in known else []
+            known |= {each.id: each for each in added}
+            file = DecisionFile(decisions=tuple(known.values()))
+            if len(known) > MAX_DECISIONS or len(encode(file)) > MAX_FILE_BYTES // 2:
+                raise Refused(
+                    f"There is no room for {len(known)} decisions. Remove expired ones first.", 1307
+                )
+            return DecisionChange(added, removed, await self._write(DECISIONS, file, change.asked_by))
+
+    async def _catch_up(self) -> None:
+        """A new master may not have written its predecessor's last change to its disk yet."""
+        self._deps.dispatcher.require_master()
+        await self._deps.shared.round()
+
+    async def _write(self, path: str, value: object, who: str) -> str:
+        digest = await self._deps.shared.changes.put_content(msgspec.json.format(encode(value)) + b"\n")
+        await self._deps.shared.changes.change_file(path, digest, who=who)
+        return digest

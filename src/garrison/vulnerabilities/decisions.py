@@ -1,0 +1,206 @@
+"""Decisions about findings, and their form in OpenVEX 0.2.0. Pure. Source: github.com/openvex/spec.
+
+In OpenVEX, the product is the fleet, a group or an agent, and the package is its subcomponent.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterator, Sequence
+from datetime import date, datetime
+from typing import Annotated, Literal
+from urllib.parse import quote, unquote
+
+from msgspec import Meta, Struct, field
+from msgspec.structs import replace
+
+from garrison.ground.errors import PeerError, Refused
+from garrison.ground.questions import Document, Name, convert, encode, plain, text_limit
+from garrison.vulnerabilities.feeds.model import CVE
+
+DECISIONS_FORMAT = 1
+MAX_DECISIONS = 10_000
+"""Halved, a large site cannot decide host by host. Doubled, each change copies a file of twice the size."""
+
+CveId = Annotated[str, Meta(pattern=rf"\A{CVE.pattern}\Z")]
+DecisionKind = Literal["accepted", "not_affected", "false"]
+Justification = Literal[
+    "",
+    "component_not_present",
+    "vulnerable_code_not_present",
+    "vulnerable_code_not_in_execute_path",
+    "vulnerable_code_cannot_be_controlled_by_adversary",
+    "inline_mitigations_already_exist",
+]
+
+_PRODUCT = "urn:garrison:"
+_NOTES = re.compile(r"(accepted|not_affected|false)(?: until (\d{4}-\d\d-\d\d))?")
+"""OpenVEX has no member for an end date or a false finding, so `status_notes` holds both."""
+
+
+class FindingDecision(Struct, frozen=True, kw_only=True):
+    """A decision about one CVE. Empty `agent`, `group`, `package` and `version` mean all.
+
+    `package` is a binary or a source package. `until` is the last valid day in UTC. The master sets the last three.
+    """
+
+    cve: CveId
+    kind: DecisionKind
+    reason: Annotated[str, text_limit(1000)]
+    agent: Annotated[str, Meta(pattern=r"\A[0-9]{0,8}\Z")] = ""
+    group: Annotated[str, text_limit(255)] = ""
+    package: Annotated[str, text_limit(255)] = ""
+    version: Annotated[str, text_limit(255)] = ""
+    until: date | None = None
+    justification: Justification = ""
+    id: Name = ""
+    who: Name = ""
+    at: Annotated[datetime, Meta(tz=True)] | None = None
+
+    def __post_init__(self) -> None:
+        if not self.reason.strip():
+            raise ValueError("a decision needs a reason")
+        f"{self.reason}{self.group}{self.package}{self.version}".encode()  # refuses half of a surrogate pair
+        if self.version and not self.package:
+            raise ValueError("a version needs its package")
+        if self.agent and self.group:
+            raise ValueError("a decision is for an agent or for a group, not for both")
+        if self.kind == "accepted" and self.until is None:
+            raise ValueError("an accepted finding needs a last day (until)")
+
+    @property
+    def scope(self) -> str:
+        """`fleet`, `group:NAME` or `agent:ID`."""
+        return (
+            f"agent:{int(self.agent):03d}" if self.agent else f"group:{self.group}" if self.group else "fleet"
+        )
+
+    def holds_at(self, at: datetime) -> bool:
+        """Return whether the decision has not expired at a time in UTC."""
+        return self.until is None or at.date() <= self.until
+
+    def __str__(self) -> str:
+        return (
+            f"{self.cve} in {self.package or 'all packages'} for {self.scope}: {_notes(self)}: {self.reason}"
+        )
+
+
+class DecisionFile(Struct, frozen=True):
+    """All decisions of the cluster."""
+
+    format: int = DECISIONS_FORMAT
+    decisions: tuple[FindingDecision, ...] = ()
+
+
+def stamped(decision: FindingDecision, who: str, at: datetime) -> FindingDecision:
+    """Return the decision with author, time and id. Decisions about the same subject have the same id."""
+    subject = encode([decision.cve, decision.scope, decision.package, decision.version])
+    return replace(decision, id=hashlib.sha256(subject).hexdigest()[:16], who=who, at=at)
+
+
+def _notes(decision: FindingDecision) -> str:
+    return decision.kind + (f" until {decision.until}" if decision.until else "")
+
+
+def to_openvex(decisions: Sequence[FindingDecision], author: str, at: datetime) -> Document:
+    """Return an OpenVEX document with one statement for each decision."""
+    statements = [_statement(each) for each in decisions]
+    return {
+        "@context": "https://openvex.dev/ns/v0.2.0",
+        "@id": f"{_PRODUCT}vex:{hashlib.sha256(encode(statements)).hexdigest()}",
+        "author": author,
+        "timestamp": plain(at),
+        "version": 1,
+        "statements": statements,
+    }
+
+
+def _statement(decision: FindingDecision) -> Document:
+    product: Document = {"@id": _PRODUCT + quote(decision.scope, ":")}
+    if decision.package:
+        version = f"@{quote(decision.version, '')}" if decision.version else ""
+        product["subcomponents"] = [{"@id": f"pkg:generic/{quote(decision.package, '')}{version}"}]
+    is_accepted = decision.kind == "accepted"
+    statement = {
+        "vulnerability": {"name": decision.cve},
+        "timestamp": plain(decision.at),
+        "products": [product],
+        "status": "affected" if is_accepted else "not_affected",
+        "status_notes": _notes(decision),
+        "justification": "" if is_accepted else decision.justification,
+        "action_statement" if is_accepted else "impact_statement": decision.reason,
+    }
+    return {name: value for name, value in statement.items() if value}
+
+
+class _VexProduct(Struct):
+    id: str = field(name="@id", default="")
+    identifiers: dict[str, str] = field(default_factory=dict)
+    subcomponents: tuple[_VexProduct, ...] = ()
+
+
+class _VexName(Struct):
+    name: str
+
+
+class _VexStatement(Struct):
+    vulnerability: _VexName
+    status: Literal["not_affected", "affected", "fixed", "under_investigation"]
+    products: tuple[_VexProduct, ...] = ()
+    timestamp: Annotated[datetime, Meta(tz=True)] | None = None
+    status_notes: str = ""
+    justification: Justification = ""
+    impact_statement: str = ""
+    action_statement: str = ""
+
+
+class _VexDocument(Struct):
+    timestamp: Annotated[datetime, Meta(tz=True)]
+    statements: Annotated[list[_VexStatement], Meta(max_length=MAX_DECISIONS)]
+
+
+def from_openvex(document: Document) -> tuple[list[FindingDecision], int]:
+    """Return the decisions in a document, and the number of statements that gave none. Raises `Refused`.
+
+    The newest statement about a product counts. Statements about other products, such as an image, are left out.
+    """
+    try:
+        parsed = convert(document, _VexDocument)
+        newest = {}
+        for each in sorted(parsed.statements, key=lambda each: each.timestamp or parsed.timestamp):
+            for subject in _subjects(each) if CVE.fullmatch(each.vulnerability.name) else ():
+                newest[encode(subject)] = subject, each
+        used = [(subject | verdict, each) for subject, each in newest.values() if (verdict := _decided(each))]
+        decisions = [convert(members, FindingDecision) for members, _ in used]
+    except (PeerError, ValueError) as error:
+        raise Refused(f"This is not a valid OpenVEX document: {error}", 1307) from error
+    return decisions, len(parsed.statements) - len({id(each) for _, each in used})
+
+
+def _decided(statement: _VexStatement) -> Document:
+    notes = _NOTES.fullmatch(statement.status_notes)
+    kind, until = notes.groups() if notes else ("not_affected", None)
+    if statement.status != ("affected" if kind == "accepted" else "not_affected"):
+        return {}
+    reason = statement.impact_statement or statement.action_statement or statement.justification
+    return {"kind": kind, "until": until, "reason": reason[:1000], "justification": statement.justification}
+
+
+def _subjects(statement: _VexStatement) -> Iterator[Document]:
+    from packageurl import PackageURL
+
+    for product in statement.products:
+        subject = {"cve": statement.vulnerability.name}
+        own = re.fullmatch(rf"{_PRODUCT}(?:fleet|(agent|group):(.+))", product.id)
+        if own and own[1]:
+            subject[own[1]] = unquote(own[2])
+        if own and not product.subcomponents:
+            yield subject
+        for component in product.subcomponents if own else (product,):
+            name = component.identifiers.get("purl", component.id)
+            if re.match(r"pkg:(deb|rpm|apk|generic)/", name):
+                purl = PackageURL.from_string(name).to_dict()
+                epoch = (purl["qualifiers"] or {}).get("epoch", "0")
+                version = (f"{epoch}:" if epoch != "0" else "") + purl["version"] if purl["version"] else ""
+                yield subject | {"package": purl["name"], "version": version}

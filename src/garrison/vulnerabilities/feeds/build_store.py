@@ -1,0 +1,191 @@
+"""Builds the feed file from a folder of sources. A temporary database sorts the statements, so memory stays small."""
+
+from __future__ import annotations
+
+import sqlite3
+import tempfile
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import closing
+from datetime import UTC, date, datetime
+from functools import lru_cache
+from itertools import groupby, islice
+from operator import itemgetter
+from pathlib import Path
+
+import msgspec
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from msgspec.structs import astuple, replace
+
+from garrison.vulnerabilities.feeds.file_store import (
+    ALWAYS,
+    FeedContents,
+    FeedWriter,
+    IndexEntry,
+    Span,
+    shard_of,
+)
+from garrison.vulnerabilities.feeds.model import (
+    SOURCES,
+    AdvisoryStatement,
+    CveDetails,
+    FeedError,
+    FeedSummary,
+    PackageOrigin,
+    PackageStatement,
+    SourceRecord,
+    SourceSummary,
+    family_of,
+    format_of,
+)
+from garrison.vulnerabilities.feeds.sources_load import read_file
+from garrison.wire.package_versions import UnorderedVersion, version_key
+
+MAX_STATEMENTS = 100_000
+"""For one package of one release. Halved, a kernel with many update channels may not be judged. Doubled, its block
+is too large."""
+
+_MALFORMED = (LookupError, TypeError, AttributeError, ValueError, RecursionError, msgspec.MsgspecError)
+"""The readers take the documented form for granted. A record of another form raises one of these."""
+
+_encode = msgspec.msgpack.encode
+_decode_statement = msgspec.msgpack.Decoder(AdvisoryStatement).decode
+_decode_details = msgspec.msgpack.Decoder(CveDetails).decode
+
+
+def build_feed(
+    folder: Path,
+    out: Path,
+    key: Ed25519PrivateKey,
+    at: datetime,
+    warn: Callable[[str], None],
+    names: Sequence[str] = SOURCES,
+) -> FeedSummary:
+    """Write the feed and return its summary. `warn` gets a line for each file, record or package that is left out.
+
+    Raises FeedError for a damaged file or a folder without records. An existing file at `out` then stays as it is.
+    """
+    with (
+        tempfile.TemporaryDirectory(dir=out.parent, prefix=".feed-") as scratch,
+        closing(sqlite3.connect(Path(scratch, "facts"))) as database,
+    ):
+        try:
+            facts = _FactSorter(database, warn)
+            sources = [facts.read_source(name, folder / name) for name in sorted(names)]
+            summary = FeedSummary(at, tuple(each for each in sources if each.records))
+            if not summary.sources:
+                raise FeedError(f"{folder} has no records. It needs folders named {', '.join(names)}.")
+            with Path(scratch, "feed").open("wb") as file:
+                writer = FeedWriter(file)
+                writer.sign(facts.write(writer, summary), key)
+        except sqlite3.OperationalError as error:
+            raise FeedError(f"The records cannot be sorted in {out.parent}: {error}") from error
+        Path(scratch, "feed").replace(out)
+    return summary
+
+
+class _FactSorter:
+    """Takes facts in the order of the sources, and writes them in the order of the packages."""
+
+    def __init__(self, database: sqlite3.Connection, warn: Callable[[str], None]) -> None:
+        self._database = database
+        self._warn = warn
+        self._origins: dict[tuple[str, str], Counter[str]] = defaultdict(Counter)
+        self._cves: set[str] = set()
+        database.executescript("""
+            PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;
+            CREATE TABLE statements (release, package, body);
+            CREATE TABLE details (cve, rank, day, body);
+        """)
+
+    def read_source(self, name: str, folder: Path) -> SourceSummary:
+        days: Counter[date | None] = Counter()
+        for path in sorted(each for each in folder.rglob("*") if each.is_file()):
+            before, written = days.total(), datetime.fromtimestamp(path.stat().st_mtime, UTC).date()
+            undated = written if name in ("debian", "alpine") else date.min  # the trackers have no dates
+            for place, records in read_file(name, path):
+                try:
+                    for record in records:
+                        days[(record.changed or undated) if self._add(name, place, record) else None] += 1
+                except _MALFORMED as error:
+                    raise FeedError(f"{place} does not have the form of its source: {error!r}") from error
+            if days.total() == before:
+                self._warn(f"{path} is not used: it has no record in a format that feeds are built from")
+        skipped = days.pop(None, 0)
+        return SourceSummary(name, max(filter(None, days), default=date.min), days.total(), skipped)
+
+    def _add(self, source: str, place: str, record: SourceRecord) -> bool:
+        statements, details = [], []
+        try:
+            for fact in record.facts:
+                if isinstance(fact, PackageStatement):
+                    _decode_statement(body := _encode(fact.statement))
+                    statements.append((fact.release, str(fact.package), body))
+                elif isinstance(fact, PackageOrigin):
+                    self._origins[family_of(fact.release), str(fact.binary)][fact.source] += 1
+                else:
+                    _decode_details(body := _encode(fact))
+                    details.append((fact.cve, SOURCES.index(source), str(record.changed or ""), body))
+        except _MALFORMED as error:
+            self._warn(f"{place}: a malformed record is left out: {error!r}")
+            return False
+        self._database.executemany("INSERT INTO statements VALUES (?, ?, ?)", statements)
+        self._database.executemany("INSERT INTO details VALUES (?, ?, ?, ?)", details)
+        return True
+
+    def write(self, writer: FeedWriter, summary: FeedSummary) -> FeedContents:
+        indexes = {}
+        rows = self._database.execute("SELECT * FROM statements ORDER BY release, package")
+        for release, of_release in groupby(rows, itemgetter(0)):
+            index = {}
+            for package, of_package in groupby(of_release, itemgetter(1)):
+                try:
+                    index[package] = self._write_package(
+                        writer, format_of(release), map(itemgetter(2), of_package)
+                    )
+                except FeedError as error:
+                    self._warn(f"{package} of {release} cannot be judged: {error}")
+                    index[package] = IndexEntry(None, ALWAYS)
+            indexes[release] = writer.add(index)
+        families: dict[str, dict[str, str]] = defaultdict(dict)
+        for (family, binary), sources in sorted(self._origins.items()):
+            if binary not in sources:
+                families[family][binary] = sources.most_common(1)[0][0]
+        origins = {family: writer.add(names) for family, names in families.items()}
+        return FeedContents(summary, indexes, origins, self._write_details(writer))
+
+    def _write_package(self, writer: FeedWriter, package_format: str, rows: Iterable[bytes]) -> IndexEntry:
+        bodies = list(islice(rows, MAX_STATEMENTS + 1))
+        if len(bodies) > MAX_STATEMENTS:
+            raise FeedError(f"the sources have more than {MAX_STATEMENTS} statements about it")
+        statements = sorted(
+            (_keyed(package_format, _decode_statement(body)) for body in set(bodies)), key=astuple
+        )
+        self._cves.update(each.cve for each in statements)
+        safe_from = max(ALWAYS if each.state == "open" else each.key for each in statements)
+        return IndexEntry(writer.add(statements), safe_from)
+
+    def _write_details(self, writer: FeedWriter) -> dict[str, Span]:
+        shards: dict[str, dict[str, CveDetails]] = defaultdict(dict)
+        rows = self._database.execute("SELECT cve, body FROM details ORDER BY cve, rank, day DESC")
+        for cve, of_cve in groupby(rows, itemgetter(0)):
+            if cve in self._cves:
+                members = zip(*(astuple(_decode_details(body)) for _, body in of_cve), strict=True)
+                known = [
+                    next((each for each in values if each not in (None, "")), values[0]) for values in members
+                ]
+                shards[shard_of(cve)][cve] = CveDetails(*known)
+        return {name: writer.add(shard) for name, shard in shards.items()}
+
+
+_version_key = lru_cache(maxsize=4096)(version_key)
+
+
+def _keyed(package_format: str, statement: AdvisoryStatement) -> AdvisoryStatement:
+    if statement.state != "fixed":
+        return statement
+    try:
+        return replace(statement, key=_version_key(package_format, statement.fixed))
+    except UnorderedVersion as error:
+        note = str(error)[:400] if statement.fixed else "it names a fix without the package's version"
+        return replace(statement, state="unknown", fixed="", note=note)

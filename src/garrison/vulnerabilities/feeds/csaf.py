@@ -1,0 +1,198 @@
+"""Reader for the CSAF 2.0 documents of Red Hat and SUSE. Pure.
+
+A status names a relationship of a package and a platform. The reader takes the platform from its CPE and the package
+from its purl. So it reads both of Red Hat's layouts, whose product ids differ.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from packageurl import PackageURL
+
+from garrison.ground.questions import Document
+from garrison.vulnerabilities.feeds.model import (
+    SOURCE_RPM,
+    AdvisoryState,
+    AdvisoryStatement,
+    CveDetails,
+    Fact,
+    PackageOrigin,
+    PackageStatement,
+    SourceRecord,
+    day_of,
+    is_module_build,
+    severity_of,
+    title_of,
+)
+
+_STATES: dict[str, AdvisoryState] = {
+    "fixed": "fixed",
+    "first_fixed": "fixed",
+    "recommended": "fixed",
+    "known_affected": "open",
+    "known_not_affected": "not affected",
+    "under_investigation": "unknown",
+}
+_RHEL = re.compile(r"cpe:/[oa]:redhat:enterprise_linux:(\d+)")
+_RHEL_MINOR = re.compile(r"cpe:/[oa]:redhat:(?:rhel|enterprise_linux)_(?:eus|aus|tus|e4s)\w*:((\d+)\.\d+)")
+_SLES = re.compile(r"cpe:/[oa]:suse:(?:(?:suse_)?sle[sd](?:[-_]ltss)?|sle-module-[\w-]+):(\d+)(?::sp(\d+))?")
+_LEAP = re.compile(r"cpe:/o:opensuse:leap:([\d.]+)")
+_RPM_NAME = re.compile(
+    r"(.+)-(\d[^-]*-(?:\d+|lp\d+|bp\d+|slfo)(?:\.[^-]+?)??)(?:\.(x86_64|i\d86|noarch|aarch64|ppc\w*|s390x?|ia64))?"
+)
+_MODULE_VERSION = re.compile(r"(.+)-\d{16,}\.[0-9a-f]{8}")
+_ALL_MINORS = 1000
+
+
+class _CsafPlatform(NamedTuple):
+    release: str
+    branch: str = ""
+    minor: int = _ALL_MINORS
+
+
+class _CsafPackage(NamedTuple):
+    name: str
+    version: str = ""
+    stream: str = ""
+
+
+_Components = dict[str, tuple[_CsafPlatform, _CsafPackage]]
+
+
+def read_csaf(document: Document) -> Iterator[SourceRecord]:
+    """Yield an advisory or a VEX document as one record."""
+    yield SourceRecord(day_of(document["document"]["tracking"]["current_release_date"]), _facts(document))
+
+
+def _facts(document: Document) -> Iterator[Fact]:
+    components = _components(document.get("product_tree", {}))
+    builds = {(platform.release, package) for platform, package in components.values() if package.version}
+    sources = defaultdict(set)
+    for release, package in builds:
+        if package.name.startswith(SOURCE_RPM):
+            sources[release, package.version].add(package.name.removeprefix(SOURCE_RPM))
+    for release, package in builds:
+        if len(names := sources[release, package.version]) == 1 and not package.name.startswith(SOURCE_RPM):
+            yield PackageOrigin(release, package.name, *names)
+    for entry in document.get("vulnerabilities", ()):
+        if "cve" in entry:
+            yield _details(entry)
+            yield from _deciding(_statements(document["document"], entry, components))
+
+
+def _details(entry: Document) -> CveDetails:
+    scores = [
+        each[kind] for kind in ("cvss_v3", "cvss_v2") for each in entry.get("scores", ()) if kind in each
+    ]
+    score, vector = (scores[0]["baseScore"], scores[0]["vectorString"]) if scores else (None, "")
+    title = title_of(entry.get("title", "").removeprefix(entry["cve"]))
+    return CveDetails(entry["cve"], title, day_of(entry.get("release_date")), score, vector)
+
+
+def _helpers(branch: Document) -> Iterator[tuple[str, Document]]:
+    if product := branch.get("product"):
+        yield product["product_id"], product.get("product_identification_helper", {})
+    for child in branch.get("branches", ()):
+        yield from _helpers(child)
+
+
+def _components(tree: Document) -> _Components:
+    helpers = dict(_helpers(tree))
+    platforms = {name: _platform(name, helper["cpe"]) for name, helper in helpers.items() if "cpe" in helper}
+    links = {each["full_product_name"]["product_id"]: each for each in tree.get("relationships", ())}
+    components = {}
+    for name, link in links.items():
+        whole, part, stream = link["relates_to_product_reference"], link["product_reference"], ""
+        if module := links.get(whole):  # older documents put a module between package and platform
+            whole = module["relates_to_product_reference"]
+            stream = ":".join(module["product_reference"].split(":")[:2])
+        if (platform := platforms.get(whole)) and (package := _package(part, helpers.get(part, {}), stream)):
+            components[name] = platform, package
+    return components
+
+
+def _platform(name: str, cpe: str) -> _CsafPlatform | None:
+    if found := _RHEL.match(cpe):
+        minor = re.search(r"-\d+\.(\d+)", name)
+        return _CsafPlatform(f"redhat:{found[1]}", "", int(minor[1]) if minor else _ALL_MINORS)
+    if found := _RHEL_MINOR.match(cpe):
+        return _CsafPlatform(f"redhat:{found[2]}", found[1])
+    if found := _SLES.match(cpe):
+        return _CsafPlatform(f"sles:{found[1]}.{found[2] or 0}")
+    if found := _LEAP.match(cpe):
+        return _CsafPlatform(f"opensuse-leap:{found[1]}")
+    return _CsafPlatform("opensuse-tumbleweed:") if cpe.startswith("cpe:/o:opensuse:tumbleweed") else None
+
+
+def _package(product: str, helper: Document, stream: str) -> _CsafPackage | None:
+    if "purl" not in helper:
+        stream, _, product = product.rpartition("/")
+        found = _RPM_NAME.fullmatch(product)
+        return _CsafPackage(found[1], found[2], stream) if found else _CsafPackage(product, "", stream)
+    if not helper["purl"].startswith("pkg:rpm/"):
+        return None
+    purl = PackageURL.from_string(helper["purl"]).to_dict()
+    name, version, qualifiers = purl["name"], purl["version"] or "", purl["qualifiers"] or {}
+    if "-debuginfo" in name or name.endswith("-debugsource"):
+        return None
+    stream = ":".join(qualifiers.get("rpmmod", stream).split(":")[:2]) or (
+        "?" if is_module_build(version) else ""
+    )
+    if module := _MODULE_VERSION.fullmatch(version):  # the version of a module says nothing about its rpms
+        stream, version = stream or f"{name}:{module[1]}", ""
+    if version and qualifiers.get("epoch", "0") != "0":
+        version = f"{qualifiers['epoch']}:{version}"
+    # The layout of 2026 names a whole build by its source package, without an architecture.
+    is_source = qualifiers.get("arch", "src" if purl["version"] and "-" in purl["version"] else "") == "src"
+    return _CsafPackage(SOURCE_RPM + name if is_source else name, version, stream)
+
+
+def _by_product(items: list[Document], *categories: str) -> dict[str, Document]:
+    return {
+        name: each for each in items if each["category"] in categories for name in each.get("product_ids", ())
+    }
+
+
+def _statements(
+    head: Document, entry: Document, components: _Components
+) -> Iterator[tuple[int, PackageStatement]]:
+    remedies = _by_product(entry.get("remediations", []), "vendor_fix", "no_fix_planned", "none_available")
+    impacts = _by_product(entry.get("threats", []), "impact")
+    general = [
+        each
+        for each in entry.get("threats", ())
+        if each["category"] == "impact" and "product_ids" not in each
+    ]
+    impact = general[0] if general else {"details": head.get("aggregate_severity", {}).get("text", "")}
+    own_id = head["tracking"]["id"]
+    for status, state in _STATES.items():
+        for name in components.keys() & entry.get("product_status", {}).get(status, ()):
+            (platform, package), remedy = components[name], remedies.get(name, {})
+            notes = {"open": remedy.get("details", "").lower()[:60], "unknown": "under investigation"}
+            statement = AdvisoryStatement(
+                entry["cve"],
+                state,
+                record=remedy.get("url", "").partition("/errata/")[2] or own_id,
+                fixed=package.version if state == "fixed" else "",
+                severity=severity_of(impacts.get(name, impact)["details"]),
+                note=notes.get(state, "").removeprefix("affected"),
+                branch=platform.branch,
+                stream=package.stream,
+                is_fallback=own_id != entry["cve"],
+            )
+            yield platform.minor, PackageStatement(platform.release, package.name, statement)
+
+
+def _deciding(statements: Iterator[tuple[int, PackageStatement]]) -> Iterator[Fact]:
+    """Yield all fixes of each package. Without a fix, yield its state in the newest minor release."""
+    packages = defaultdict(set)
+    for minor, fact in statements:
+        packages[fact.release, fact.package, fact.statement.branch, fact.statement.stream].add((minor, fact))
+    for facts in packages.values():
+        newest = max(minor for minor, _ in facts)
+        fixes = {fact for _, fact in facts if fact.statement.state == "fixed"}
+        yield from fixes or {fact for minor, fact in facts if minor == newest}

@@ -1,0 +1,196 @@
+"""The signed feed file. A reader keeps it on the disk and unpacks only the packages that hosts have.
+
+    | "GARRISON-FEED-1\\n" | blocks ... | contents | offset of contents (u64) | public key (32) | signature (64) |
+
+Each block is MessagePack, compressed with zlib. The contents point to one index for each release, and an index points
+to one block of statements for each package. The signature is Ed25519 over the SHA-256 of all bytes before it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import struct
+import weakref
+import zlib
+from collections.abc import Callable
+from pathlib import Path
+from typing import IO, Annotated, Any, TypeVar
+
+import msgspec
+from cryptography.exceptions import InvalidSignature
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
+from msgspec import Meta, Struct
+
+from garrison.vulnerabilities.feeds.model import (
+    AdvisoryStatement,
+    CveDetails,
+    FeedError,
+    FeedSummary,
+    family_of,
+)
+
+FEED_FORMAT = 1
+"""A change of the sort keys in `wire.package_versions` needs a new number too, because the file holds them."""
+
+MAX_BLOCK_BYTES = 16 * 1024 * 1024
+"""The unpacked size of a block. Halved, a kernel's statements may not fit. Doubled, one block can take 200 MB."""
+
+MAX_CACHED_BYTES = 12 * 1024 * 1024
+"""Unpacked blocks in memory; as objects they take about five times as much. Halved, mixed fleets unpack blocks
+repeatedly. Doubled, the feed can take more than 150 MB."""
+
+_NAME = b"GARRISON-FEED-"
+_MAGIC = _NAME + b"%d\n" % FEED_FORMAT
+_TAIL = struct.Struct("<Q32s64s")
+
+T = TypeVar("T")
+Span = tuple[Annotated[int, Meta(ge=0, le=1 << 40)], Annotated[int, Meta(ge=0, le=MAX_BLOCK_BYTES)]]
+"""The offset and the length of a block."""
+
+ALWAYS = b"\xff\xff"
+"""Sorts above the key of every version."""
+
+
+class IndexEntry(Struct, frozen=True, array_like=True, gc=False):
+    """A package's block, or None if it was too large. No version from `safe_from` on is affected."""
+
+    span: Span | None
+    safe_from: bytes
+
+
+class FeedContents(Struct, frozen=True):
+    """The blocks of a feed: indexes by release, origins by family, and details by `shard_of`."""
+
+    summary: FeedSummary
+    indexes: dict[str, Span]
+    origins: dict[str, Span]
+    details: dict[str, Span]
+
+
+def shard_of(cve: str) -> str:
+    """Return the name of the block with a CVE's details. It holds at most 100 neighbors."""
+    return cve[:-2]
+
+
+class FeedWriter:
+    """Writes blocks, and each distinct block once."""
+
+    def __init__(self, file: IO[bytes]) -> None:
+        self._file = file
+        self._digest = hashlib.sha256()
+        self._written: dict[bytes, Span] = {}
+        self._write(_MAGIC)
+
+    def _write(self, data: bytes) -> Span:
+        self._digest.update(data)
+        return self._file.tell(), self._file.write(data)
+
+    def add(self, value: object) -> Span:
+        """Return the place of a new block. Raises FeedError if it is too large."""
+        packed = msgspec.msgpack.encode(value)
+        if len(packed) > MAX_BLOCK_BYTES:
+            raise FeedError(f"a block of {len(packed)} bytes is larger than {MAX_BLOCK_BYTES}")
+        name = hashlib.sha256(packed).digest()
+        if name not in self._written:
+            self._written[name] = self._write(zlib.compress(packed))
+        return self._written[name]
+
+    def sign(self, contents: FeedContents, key: Ed25519PrivateKey) -> None:
+        """End the file."""
+        offset, _ = self.add(contents)
+        self._write(offset.to_bytes(8, "little") + key.public_key().public_bytes_raw())
+        self._file.write(key.sign(_MAGIC + self._digest.digest()))
+
+
+class FeedFile:
+    """A feed whose signature fits its `key` (hex). The caller decides whether it trusts this key.
+
+    All methods raise FeedError for a damaged file. The file stays open as long as the object lives.
+    """
+
+    def __init__(self, path: Path, shown_as: str = "") -> None:
+        self._name = shown_as or str(path)
+        self._descriptor = os.open(path, os.O_RDONLY)
+        weakref.finalize(self, os.close, self._descriptor)
+        self._cached: dict[tuple[Span, object], Any] = {}
+        self._cached_bytes = 0
+        self.key, self.digest, span = self._verified()
+        self._contents = self._block(span, FeedContents)
+        self.summary = self._contents.summary
+
+    def _verified(self) -> tuple[str, str, Span]:
+        size, head = os.fstat(self._descriptor).st_size, os.pread(self._descriptor, len(_MAGIC), 0)
+        if not head.startswith(_NAME) or size < len(_MAGIC) + _TAIL.size:
+            raise FeedError(f"{self._name} is not a feed file. Make one with: garrison feeds build")
+        if head != _MAGIC:
+            raise FeedError(f"{self._name} has a newer format than {FEED_FORMAT}. Upgrade Garrison.")
+        offset, key, signature = _TAIL.unpack(os.pread(self._descriptor, _TAIL.size, size - _TAIL.size))
+        digest, signed, step = hashlib.sha256(), size - len(signature), 1 << 20
+        for start in range(0, signed, step):
+            digest.update(os.pread(self._descriptor, min(step, signed - start), start))
+        length = size - _TAIL.size - offset
+        if not 0 < length <= MAX_BLOCK_BYTES:
+            raise FeedError(f"{self._name} is cut or damaged: it has no valid end. Copy it again.")
+        try:
+            Ed25519PublicKey.from_public_bytes(key).verify(signature, _MAGIC + digest.digest())
+        except InvalidSignature as error:
+            raise FeedError(
+                f"{self._name} has a wrong signature: it was changed after it was built."
+            ) from error
+        return key.hex(), digest.hexdigest(), (offset, length)
+
+    def _block(self, span: Span, kind: Callable[..., T]) -> T:
+        value: T | None = self._cached.get((span, kind))
+        if value is None:
+            try:
+                packed = zlib.decompressobj().decompress(
+                    os.pread(self._descriptor, span[1], span[0]), MAX_BLOCK_BYTES
+                )
+                if self._cached_bytes + len(packed) > MAX_CACHED_BYTES:
+                    self._cached, self._cached_bytes = {}, 0
+                self._cached_bytes += len(packed)
+                decoded: T = msgspec.msgpack.decode(packed, type=kind)
+            except (zlib.error, msgspec.DecodeError, ValueError, RecursionError) as error:
+                raise FeedError(f"{self._name} has a damaged block at byte {span[0]}: {error}") from error
+            value = self._cached[span, kind] = decoded
+        return value
+
+    def check(self) -> None:
+        """Read every block once, so that an import finds damage before a verdict does."""
+        for release in self._contents.indexes:
+            for entry in set(self.index(release).values()):
+                self.statements(entry)
+        for span in self._contents.origins.values():
+            self._block(span, _ORIGINS)
+        for span in self._contents.details.values():
+            self._block(span, _DETAILS)
+
+    def covers(self, release: str) -> bool:
+        """Return whether any record speaks of the release."""
+        return release in self._contents.indexes
+
+    def index(self, release: str) -> dict[str, IndexEntry]:
+        """Return the packages of a release by name."""
+        span = self._contents.indexes.get(release)
+        return self._block(span, _INDEX) if span else {}
+
+    def statements(self, entry: IndexEntry) -> list[AdvisoryStatement]:
+        """Return all statements about a package, sorted by CVE."""
+        return self._block(entry.span, _STATEMENTS) if entry.span else []
+
+    def origin(self, release: str, binary: str) -> str:
+        """Return the source package of a binary package, or the package's own name."""
+        span = self._contents.origins.get(family_of(release))
+        return self._block(span, _ORIGINS).get(binary, binary) if span else binary
+
+    def details(self, cve: str) -> CveDetails:
+        """Return title and scores of a CVE; they are empty if no source has them."""
+        span = self._contents.details.get(shard_of(cve))
+        return (self._block(span, _DETAILS).get(cve) if span else None) or CveDetails(cve)
+
+
+_INDEX = dict[str, IndexEntry]
+_STATEMENTS = list[AdvisoryStatement]
+_ORIGINS = dict[str, str]
+_DETAILS = dict[str, CveDetails]

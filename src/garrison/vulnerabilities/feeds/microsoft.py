@@ -1,0 +1,71 @@
+"""Reader for the CVE records (JSON 5) in which Microsoft names the fixed builds of Windows. Pure.
+
+A version is `10.0.BUILD.REVISION`. The build tells the release, and each update raises the revision.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from garrison.ground.questions import Document
+from garrison.vulnerabilities.feeds.model import (
+    AdvisoryStatement,
+    CveDetails,
+    Fact,
+    PackageStatement,
+    SourceRecord,
+    day_of,
+    title_of,
+)
+
+WINDOWS = "windows"
+"""The package name under which a feed has the operating system."""
+
+WINDOWS_VERSION = re.compile(r"([0-9]+\.[0-9])\.([0-9]{4,5})\.+([0-9]+)")
+"""Microsoft wrote `10.0.20348..2762` in the records of October 2024."""
+
+_PRODUCT = re.compile(r"windows ((?:server|7|8\.1|10|11)\b.*?)(?: for .*| \(.*)?")
+_BUILDS = {
+    "10 version 1507": "10240", "10 version 1607": "14393", "10 version 1809": "17763", "10 version 1909": "18363",
+    "10 version 2004": "19041", "10 version 20h2": "19042", "10 version 21h1": "19043", "10 version 21h2": "19044",
+    "10 version 22h2": "19045", "11 version 21h2": "22000", "11 version 22h2": "22621", "11 version 22h3": "22631",
+    "11 version 23h2": "22631", "11 version 24h2": "26100", "11 version 25h2": "26200", "server 2016": "14393",
+    "server 2019": "17763", "server 2022": "20348", "server 2025": "26100",
+}  # fmt: skip
+_SAME_UPDATES = ({"19041", "19042", "19043", "19044", "19045"}, {"22621", "22631"}, {"26100", "26200"})
+"""These builds share their updates and revisions, and a record may name any of them."""
+
+
+def windows_release(product: str, build: str) -> str:
+    """Return the name of a release. Servers and desktops share builds, but not all vulnerabilities."""
+    return f"windows:{'server' if 'server' in product.lower() else 'desktop'}-{build}"
+
+
+def read_cve_record(document: Document) -> Iterator[SourceRecord]:
+    """Yield the record if Microsoft published it."""
+    head = document["cveMetadata"]
+    if head["state"] == "PUBLISHED" and head.get("assignerShortName") == "microsoft":
+        yield SourceRecord(day_of(head.get("dateUpdated")), _facts(head, document["containers"]["cna"]))
+
+
+def _facts(head: Document, body: Document) -> Iterator[Fact]:
+    scores = [each["cvssV3_1"] for each in body.get("metrics", ()) if "cvssV3_1" in each]
+    score, vector = (scores[0]["baseScore"], scores[0]["vectorString"]) if scores else (None, "")
+    yield CveDetails(
+        head["cveId"], title_of(body.get("title", "")), day_of(head.get("datePublished")), score, vector
+    )
+    for affected in body["affected"]:
+        if product := _PRODUCT.fullmatch(affected.get("product", "").lower()):
+            for version in affected.get("versions", ()):
+                if version["status"] == "affected":
+                    yield from _fix(head["cveId"], product[1], version.get("lessThan", ""))
+
+
+def _fix(cve: str, product: str, less_than: str) -> Iterator[Fact]:
+    named = WINDOWS_VERSION.fullmatch(less_than)
+    if build := _BUILDS.get(product, named[2] if named else ""):
+        statement = AdvisoryStatement(cve, "unknown", cve, note="it names no build of this release")
+        if named and any({build, named[2]} <= builds for builds in ({build}, *_SAME_UPDATES)):
+            statement = AdvisoryStatement(cve, "fixed", cve, f"{named[1]}.{build}.{named[3]}")
+        yield PackageStatement(windows_release(product, build), WINDOWS, statement)

@@ -1,0 +1,116 @@
+"""Finds the records in a folder of downloaded sources.
+
+Each source has a folder with its name. Files may be compressed, and may lie in zip or tar archives. A JSON document
+is recognized by its members, not by its file name.
+"""
+
+from __future__ import annotations
+
+import bz2
+import gzip
+import lzma
+import re
+import shutil
+import subprocess
+import tarfile
+import zipfile
+import zlib
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from pathlib import Path
+from typing import IO, Any
+
+import orjson
+
+from garrison.vulnerabilities.feeds import csaf, microsoft, openvex, osv, scores, trackers
+from garrison.vulnerabilities.feeds.model import FeedError, SourceRecord
+
+MAX_DOCUMENT_BYTES = 512 * 1024 * 1024
+"""Halved, the largest kernel documents may not fit in future. Doubled, a broken source takes gigabytes of memory."""
+
+_OPENERS: dict[str, Callable[[IO[bytes]], Any]] = {"xz": lzma.open, "gz": gzip.open, "bz2": bz2.open}
+_DAMAGE = (OSError, EOFError, lzma.LZMAError, zlib.error, zipfile.BadZipFile, tarfile.TarError)
+
+_Documents = Iterator[tuple[str, Iterable[SourceRecord]]]
+
+
+def read_file(source: str, path: Path) -> _Documents:
+    """Yield the place and the records of each document. Raises FeedError for a file that is damaged or cut."""
+    try:
+        with path.open("rb") as stream:
+            yield from _unpacked(source, str(path), stream)
+    except _DAMAGE as error:
+        raise FeedError(f"{path} cannot be read: {error}. Download it again.") from error
+
+
+def _unpacked(source: str, name: str, stream: IO[bytes]) -> _Documents:
+    stem, _, suffix = name.rpartition(".")
+    if suffix in _OPENERS:
+        yield from _unpacked(source, stem, _OPENERS[suffix](stream))
+    elif suffix == "zst":
+        if not shutil.which("zstd"):
+            raise FeedError(f"{name} needs the program zstd. Install it, or unpack the file elsewhere.")
+        with subprocess.Popen(["zstd", "-dcq"], stdin=stream, stdout=subprocess.PIPE) as program:
+            assert program.stdout is not None
+            yield from _unpacked(source, stem, program.stdout)
+            _drain(program.stdout)
+        if program.returncode:
+            raise OSError(f"zstd ended with status {program.returncode}")
+    elif suffix == "zip":
+        with zipfile.ZipFile(stream) as archive:
+            for member in archive.namelist():
+                yield from _documents(source, f"{name}/{member}", archive.open(member))
+    elif suffix == "tar":
+        with tarfile.open(fileobj=stream, mode="r|") as tar:
+            for entry in tar:
+                if entry.isfile() and (content := tar.extractfile(entry)):
+                    yield from _documents(source, f"{name}/{entry.name}", content)
+        _drain(stream)
+    else:
+        yield from _documents(source, name, stream)
+
+
+def _drain(stream: IO[bytes]) -> None:
+    """Read to the end, because the checksum of a compressed file comes last."""
+    while stream.read(1 << 20):
+        pass
+
+
+def _documents(source: str, name: str, stream: IO[bytes]) -> _Documents:
+    if name.endswith(".jsonl"):
+        for number, line in enumerate(iter(partial(stream.readline, MAX_DOCUMENT_BYTES), b""), 1):
+            if line.strip():
+                yield f"{name}:{number}", _records(source, f"{name}:{number}", line)
+    elif name.endswith(".json"):
+        yield name, _records(source, name, stream.read(MAX_DOCUMENT_BYTES))
+    elif name.endswith(".csv") and source == "epss":
+        yield name, scores.read_epss(stream.read(MAX_DOCUMENT_BYTES).decode(errors="replace"))
+    elif found := re.fullmatch(r".*/v(\d+\.\d+)/.*APKINDEX", name):
+        text = stream.read(MAX_DOCUMENT_BYTES).decode(errors="replace")
+        yield name, trackers.read_apk_index(f"alpine:{found[1]}", text)
+
+
+def _records(source: str, place: str, text: bytes) -> Iterable[SourceRecord]:
+    try:
+        document: Any = orjson.loads(text)
+    except orjson.JSONDecodeError as error:
+        raise FeedError(f"{place} is not complete JSON: {error}") from error
+    reader: Callable[[Any], Iterable[SourceRecord]]
+    match source, document:
+        case "ubuntu" | "almalinux" | "rocky" | "debian" | "alpine", {"id": str()}:
+            reader = osv.read_osv
+        case "ubuntu", {"statements": _}:
+            reader = openvex.read_openvex
+        case "redhat" | "suse", {"document": _}:
+            reader = csaf.read_csaf
+        case "alpine", {"distroversion": _}:
+            reader = trackers.read_secdb
+        case "microsoft", {"cveMetadata": _}:
+            reader = microsoft.read_cve_record
+        case "kev", {"catalogVersion": _}:
+            reader = scores.read_kev
+        case "debian", {}:
+            reader = trackers.read_debian
+        case _:
+            return ()
+    return reader(document)

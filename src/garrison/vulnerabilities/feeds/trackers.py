@@ -1,0 +1,87 @@
+"""Readers for Debian's security tracker and for Alpine's secdb and package index. Pure.
+
+Both trackers write the fixed version `0` for a package that was never affected.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from garrison.ground.questions import Document
+from garrison.vulnerabilities.feeds.model import (
+    CVE,
+    AdvisoryStatement,
+    CveDetails,
+    Fact,
+    PackageOrigin,
+    PackageStatement,
+    SourceRecord,
+    severity_of,
+    title_of,
+)
+
+DEBIAN_RELEASES = {
+    "stretch": 9,
+    "buster": 10,
+    "bullseye": 11,
+    "bookworm": 12,
+    "trixie": 13,
+    "forky": 14,
+    "duke": 15,
+}
+
+
+def read_debian(document: Document) -> Iterator[SourceRecord]:
+    """Yield one record for each pair of source package and CVE."""
+    for package, entries in document.items():
+        for cve, entry in entries.items():
+            if CVE.fullmatch(cve):
+                yield SourceRecord(None, _debian_facts(package, cve, entry))
+
+
+def _debian_facts(package: str, cve: str, entry: Document) -> Iterator[Fact]:
+    if description := entry.get("description"):
+        yield CveDetails(cve, title_of(description))
+    for codename, state in entry["releases"].items():
+        if number := DEBIAN_RELEASES.get(codename):
+            statement = _debian_statement(cve, f"{package}/{cve}/{codename}", state)
+            yield PackageStatement(f"debian:{number}", package, statement)
+
+
+def _debian_statement(cve: str, record: str, state: Document) -> AdvisoryStatement:
+    urgency = state.get("urgency", "")
+    match state:
+        case {"status": "resolved", "fixed_version": "0"}:
+            return AdvisoryStatement(cve, "not affected", record)
+        case {"status": "resolved", "fixed_version": fixed}:
+            return AdvisoryStatement(cve, "fixed", record, fixed, severity_of(urgency))
+        case {"status": "open"}:
+            note = state.get("nodsa_reason") or ("no-dsa" if "nodsa" in state else "")
+            note = urgency if urgency in ("unimportant", "end-of-life") else note
+            return AdvisoryStatement(cve, "open", record, "", severity_of(urgency), note)
+    return AdvisoryStatement(cve, "unknown", record, note=state["status"])
+
+
+def read_secdb(document: Document) -> Iterator[SourceRecord]:
+    """Yield one record for each package of an Alpine repository."""
+    for entry in document["packages"]:
+        yield SourceRecord(None, _secfixes(document["distroversion"], entry["pkg"]))
+
+
+def _secfixes(branch: str, package: Document) -> Iterator[Fact]:
+    for version, lines in package["secfixes"].items():
+        record = f"{branch}/{package['name']}/{version}"
+        for cve in CVE.findall(" ".join(lines or ())):  # a line may hold several ids
+            if version == "0":
+                statement = AdvisoryStatement(cve, "not affected", record)
+            else:
+                statement = AdvisoryStatement(cve, "fixed", record, version)
+            yield PackageStatement(f"alpine:{branch.removeprefix('v')}", package["name"], statement)
+
+
+def read_apk_index(release: str, text: str) -> Iterator[SourceRecord]:
+    """Yield one record with the origins (`o:`) of all packages (`P:`) in an APKINDEX."""
+    entries = ({line[:1]: line[2:] for line in entry.splitlines()} for entry in text.split("\n\n"))
+    yield SourceRecord(
+        None, (PackageOrigin(release, each["P"], each["o"]) for each in entries if "o" in each)
+    )

@@ -1,0 +1,39 @@
+"""Fetches the feed file from the configured address and imports it. The signature protects it, not the connection."""
+
+from __future__ import annotations
+
+import asyncio
+import ssl
+
+import httpx
+
+from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
+from garrison.vulnerabilities.feeds.model import FeedError
+from garrison.vulnerabilities.questions import PIECE_BYTES, ImportFeed
+
+SILENCE_S, DOWNLOAD_WITHIN_S = 60.0, 3600.0
+"""Halved, a slow proxy or line fails. Doubled, the status reports a stalled server later."""
+
+
+async def fetch_feed(deps: VulnerabilityDependencies) -> None:
+    """Download and import the feed. Raises FeedError, and the errors of an import."""
+    deps.require_trusted()
+    config, upload = deps.config, deps.entropy.bytes(8).hex()
+    user, _, password = config.proxy_credentials.partition(":")
+    try:
+        proxy = httpx.Proxy(config.proxy, auth=(user, password) if user else None) if config.proxy else None
+        trust = await asyncio.to_thread(ssl.create_default_context)
+        async with (
+            asyncio.timeout(DOWNLOAD_WITHIN_S),
+            httpx.AsyncClient(proxy=proxy, verify=trust, timeout=SILENCE_S, trust_env=False) as client,
+            client.stream("GET", config.url, headers={"Accept-Encoding": "identity"}) as response,
+        ):
+            if response.status_code != 200:
+                raise FeedError(f"the server answers with status {response.status_code}")
+            async for piece in response.aiter_raw(PIECE_BYTES):
+                await asyncio.to_thread(deps.folder.append, upload, piece)
+        await deps.run_noted(ImportFeed(upload, config.signer), "feed fetch")
+    except (httpx.HTTPError, httpx.InvalidURL, TimeoutError) as error:
+        raise FeedError(str(error) or type(error).__name__) from error
+    finally:
+        deps.folder.upload(upload).unlink(missing_ok=True)

@@ -1,0 +1,160 @@
+"""The findings of one host in full: since when the host is affected, and the chain behind a verdict."""
+
+from __future__ import annotations
+
+from functools import cached_property
+
+from garrison.ground.errors import Refused
+from garrison.hosts.reader_load import HostRow
+from garrison.hosts.schema import END_OF_TIME, SECOND, time_of
+from garrison.hosts.tables import OSINFO, PACKAGES
+from garrison.vulnerabilities.exports import reference_of
+from garrison.vulnerabilities.feeds.model import format_of
+from garrison.vulnerabilities.findings.fleet import DecisionBook
+from garrison.vulnerabilities.findings.judged import (
+    Cells,
+    HostScan,
+    JudgedPackage,
+    installed_package,
+    platform_of,
+    rating,
+    severity_by_score,
+    windows_package,
+)
+from garrison.vulnerabilities.reports import CitedRecord, CveExplanation, ExplainedPackage, HostFinding
+from garrison.vulnerabilities.verdicts.judge import PackageCase
+
+MAX_GAP_S = 600
+"""An update deletes one row and inserts another. Halved, a slow scan makes an old finding look new. Doubled, a package
+that was removed and installed again more often counts as never removed."""
+MAX_FORMER_VERSIONS = 100
+"""Halved, `since` of a browser may be too late. Doubled, an agent that invents versions slows each of its findings."""
+
+_WORST_FIRST = ("affected", "no data", "fixed", "not affected")
+_Versions = list[tuple[HostRow, list[JudgedPackage]]]
+
+
+class HostDossier:
+    """One host at one moment. Raises `Refused` if it had no inventory then."""
+
+    def __init__(self, scan: HostScan, book: DecisionBook, agent: int, as_of: int | None) -> None:
+        self._scan = scan
+        self._book = book
+        self._agent = agent
+        self._as_of = END_OF_TIME - 1 if as_of is None else as_of
+        if (system := scan.os_row(agent, as_of)) is None:
+            raise Refused(f"Agent {agent:03d} has not reported its operating system for that time.", 1307)
+        self._system = system
+        self._platform = platform_of(system)
+        self._packages: dict[str, _Versions] = {}
+
+    def _newest(self, rows: list[HostRow]) -> list[HostRow]:
+        """Return the rows that began by the moment, the one that lasted longest first."""
+        begun = (row for row in rows if row.since <= self._as_of)
+        return sorted(begun, key=lambda row: -(row.until or END_OF_TIME))[:MAX_FORMER_VERSIONS]
+
+    @cached_property
+    def _systems(self) -> _Versions:
+        versions = []
+        for row in self._newest(self._scan.hosts.versions(OSINFO, self._agent)):
+            host = self._scan.host(self._agent, min(self._as_of, (row.until or END_OF_TIME) - 1))
+            versions.append((row, [each for each in (host.packages if host else ()) if each.is_system]))
+        return versions
+
+    def _versions(self, package: JudgedPackage) -> _Versions:
+        if package.is_system:
+            return self._systems
+        if package.name not in self._packages:
+            rows = self._newest(self._scan.hosts.versions(PACKAGES, self._agent, name=package.name))
+            judged = ((row, self._scan.judge.package(self._platform, row.cells)) for row in rows)
+            self._packages[package.name] = [(row, [each]) for row, each in judged if each]
+        return self._packages[package.name]
+
+    def since(self, package: JudgedPackage, cve: str) -> tuple[int, bool]:
+        """Return the start of the unbroken line of affected versions, and whether that was the first scan."""
+        start = min(self._as_of, self._scan.hosts.moment), False
+        for row, packages in self._versions(package):
+            is_adjacent = (row.until or END_OF_TIME) + MAX_GAP_S * SECOND >= start[0] >= row.since
+            if is_adjacent and any(cve in each.flaws for each in packages):
+                start = row.since, row.is_initial
+        return start
+
+    def finding(self, package: JudgedPackage, cve: str) -> HostFinding:
+        """Return a flaw of one of the host's packages as a finding."""
+        details, severity, statement, reason = package.flaws[cve]
+        since, is_first_scan = self.since(package, cve)
+        return HostFinding(
+            **rating(details, severity),
+            agent=f"{self._agent:03d}",
+            release=package.release,
+            package=package.name,
+            source=package.source,
+            version=package.version,
+            architecture=package.architecture,
+            format=format_of(package.release),
+            fixed_version=statement.fixed,
+            note=statement.note,
+            record=statement.record,
+            reference=reference_of(package.release, statement.record, cve),
+            reason=reason,
+            since=time_of(since).replace(microsecond=0),
+            since_first_scan=is_first_scan,
+            decision=self._book.of_finding(self._agent, package, cve),
+        )
+
+    def explain(self, cve: str) -> CveExplanation:
+        """Return the verdict about a CVE, also if it is no finding."""
+        feed, release, windows = self._scan.judge.feed, self._platform.release, windows_package(self._system)
+        rows = (
+            [windows]
+            if windows
+            else [row.cells for row in self._scan.hosts.rows(PACKAGES, [self._agent], self._as_of)]
+        )
+        explained = (self._explained(cells, cve) for cells in rows if cells["format"] == format_of(release))
+        packages = sorted(
+            filter(None, explained), key=lambda each: (_WORST_FIRST.index(each.verdict), each.package)
+        )
+        unknown = f"No record of {release} names {cve} for an installed package."
+        details, worst = feed.details(cve), packages[0] if packages else None
+        return CveExplanation(
+            **rating(
+                details,
+                worst.finding.severity if worst and worst.finding else severity_by_score(details.cvss),
+            ),
+            agent=f"{self._agent:03d}",
+            release=release,
+            kernel=self._platform.kernel,
+            feed_built=feed.summary.built,
+            verdict=worst.verdict if worst else "no data",
+            reason=worst.reason if worst else unknown,
+            packages=packages,
+        )
+
+    def _explained(self, cells: Cells, cve: str) -> ExplainedPackage | None:
+        package = installed_package(cells)
+        case = PackageCase(self._scan.judge.feed, self._platform, package)
+        if not (statements := case.statements(cve)):
+            return None
+        verdict, judged = case.verdict(cve), self._scan.judge.package(self._platform, cells)
+        records = [
+            CitedRecord(
+                record=each.record,
+                state=each.state,
+                fixed_version=each.fixed,
+                note=each.note,
+                channel=f"{each.branch} {each.stream}".strip(),
+                decides=each == verdict.statement,
+            )
+            for each in statements
+        ]
+        return ExplainedPackage(
+            package=package.name,
+            version=package.version,
+            release=case.subject.release,
+            source=case.source,
+            source_version=case.subject.version,
+            records=records,
+            verdict=verdict.verdict,
+            reason=verdict.reason,
+            finding=self.finding(judged, cve) if judged and cve in judged.flaws else None,
+        )

@@ -1,0 +1,237 @@
+"""Judges the packages of hosts: each distinct package once for the whole fleet."""
+
+from __future__ import annotations
+
+import hashlib
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import NamedTuple, get_args
+
+from garrison.ground.questions import Document, encode
+from garrison.hosts.reader_load import HostReader
+from garrison.hosts.tables import OSINFO, PACKAGES, Cell
+from garrison.vulnerabilities.feeds.file_store import FeedFile
+from garrison.vulnerabilities.feeds.model import AdvisoryStatement, CveDetails, format_of
+from garrison.vulnerabilities.reports import ShownSeverity
+from garrison.vulnerabilities.verdicts.judge import PackageCase
+from garrison.vulnerabilities.verdicts.subject import (
+    HostPlatform,
+    InstalledPackage,
+    release_of,
+    windows_platform,
+)
+
+MAX_REMEMBERED = 200_000
+"""Distinct packages whose verdicts stay in memory. Halved, a very mixed fleet is judged repeatedly. Doubled, invented
+packages take twice the memory."""
+MAX_HOST_FINDINGS = 50_000
+"""Further packages of a host are not judged. Halved, a neglected desktop may reach it. Doubled, an agent that invents
+packages takes twice the memory."""
+
+SEVERITIES: tuple[ShownSeverity, ...] = get_args(ShownSeverity)
+Cells = Mapping[str, Cell]
+
+
+class PackageFlaw(NamedTuple):
+    """One CVE of one distinct package."""
+
+    details: CveDetails
+    severity: ShownSeverity
+    statement: AdvisoryStatement
+    reason: str
+
+    @property
+    def risk(self) -> tuple[bool, float, int, float, str]:
+        """The sort key: known exploitation first, then its probability, then severity."""
+        details = self.details
+        return (
+            bool(details.kev),
+            details.epss or 0,
+            SEVERITIES.index(self.severity),
+            details.cvss or 0,
+            details.cve,
+        )
+
+    @property
+    def counters(self) -> list[str]:
+        """The members of `FindingCounts` that count this flaw."""
+        flags = {"exploited": self.details.kev, "fixable": self.statement.fixed}
+        return ["findings", self.severity.lower(), *(name for name, is_set in flags.items() if is_set)]
+
+
+def severity_by_score(cvss: float | None) -> ShownSeverity:
+    """Return the rating of a score. Source: CVSS 3.1, section 5."""
+    return "Untriaged" if cvss is None else SEVERITIES[1 + sum(cvss >= bound for bound in (4, 7, 9))]
+
+
+def rating(details: CveDetails, severity: ShownSeverity) -> Document:
+    """Return the members of `RatedCve`."""
+    scores = {"cvss": details.cvss, "vector": details.vector, "epss": details.epss, "kev": details.kev}
+    return {
+        "cve": details.cve,
+        "title": details.title,
+        "published": details.published,
+        "severity": severity,
+        **scores,
+    }
+
+
+@dataclass(frozen=True, eq=False)
+class JudgedPackage:
+    """A distinct package with flaws, or with an obstacle to its verdict. `is_system` marks a kernel or Windows."""
+
+    release: str
+    name: str
+    version: str = ""
+    architecture: str = ""
+    source: str = ""
+    is_system: bool = False
+    flaws: dict[str, PackageFlaw] = field(default_factory=dict)
+    obstacle: str = ""
+
+    @property
+    def lineage(self) -> str:
+        """The name that stays equal through updates. Each kernel image has a name of its own."""
+        return "" if self.is_system else self.name
+
+    @cached_property
+    def counts(self) -> Counter[str]:
+        """The members of `FindingCounts`."""
+        return Counter(name for flaw in self.flaws.values() for name in flaw.counters)
+
+    @cached_property
+    def digest(self) -> bytes:
+        """Equal for packages with equal findings. It leaves out EPSS, which changes daily."""
+        flaws = [
+            (cve, each.severity, each.details.cvss, each.statement.fixed) for cve, each in self.flaws.items()
+        ]
+        return hashlib.sha256(encode([self.name, self.version, self.architecture, flaws])).digest()[:12]
+
+
+class JudgedHost(NamedTuple):
+    """A host's platform, and its packages with flaws or obstacles."""
+
+    platform: HostPlatform
+    packages: tuple[JudgedPackage, ...]
+
+
+def _text(cells: Cells, name: str) -> str:
+    return str(cells.get(name) or "").strip()[:300]
+
+
+def windows_package(system: Cells) -> Cells | None:
+    """Return Windows itself as a package row; None for other systems."""
+    if "windows" not in (_text(system, "os_platform") or _text(system, "os_name")).lower():
+        return None
+    joined = ".".join(_text(system, name) or "0" for name in ("os_major", "os_minor", "os_build"))
+    version = max(_text(system, "os_version"), joined, key=lambda text: text.count("."))
+    return {
+        "name": system["os_name"],
+        "version": version,
+        "architecture": system["architecture"],
+        "format": "win",
+    }
+
+
+def platform_of(system: Cells) -> HostPlatform:
+    """Return the platform of a row of `osinfo`."""
+    if windows := windows_package(system):
+        return windows_platform(_text(windows, "name"), _text(windows, "version"))
+    version = _text(system, "os_version") or f"{_text(system, 'os_major')}.{_text(system, 'os_minor')}"
+    return HostPlatform(release_of(_text(system, "os_platform"), version), _text(system, "release"))
+
+
+def installed_package(cells: Cells) -> InstalledPackage:
+    """Return the package of a row."""
+    return InstalledPackage(*(_text(cells, name) for name in ("name", "version", "source", "vendor")))
+
+
+class FleetJudge:
+    """The verdicts of one feed."""
+
+    def __init__(self, feed: FeedFile) -> None:
+        self.feed = feed
+        self._judged: dict[tuple[object, ...], JudgedPackage | None] = {}
+        self._flaws: dict[tuple[object, ...], dict[str, PackageFlaw]] = {}
+
+    def package(self, platform: HostPlatform, cells: Cells) -> JudgedPackage | None:
+        """Return the verdicts about a package row; None if it has neither a flaw nor an obstacle."""
+        if cells["format"] != format_of(platform.release):
+            return None
+        key = platform.release, *map(cells.get, ("name", "version", "source", "vendor", "architecture"))
+        for known in (key, (*key, platform.kernel)):
+            if known in self._judged:
+                return self._judged[known]
+        if len(self._judged) >= MAX_REMEMBERED:
+            self._judged, self._flaws = {}, {}
+        package, judged = installed_package(cells), None
+        case = PackageCase(self.feed, platform, package)
+        flaws, obstacle = self._flaws_of(case), case.obstacle()
+        if flaws or obstacle:
+            is_system = cells["format"] == "win" or (case.depends_on_kernel and bool(platform.kernel))
+            names = package.name, package.version, _text(cells, "architecture"), case.source
+            judged = JudgedPackage(platform.release, *names, is_system, flaws, obstacle)
+        self._judged[(*key, platform.kernel) if case.depends_on_kernel else key] = judged
+        return judged
+
+    def _flaws_of(self, case: PackageCase) -> dict[str, PackageFlaw]:
+        if (key := case.comparison) not in self._flaws:
+            flaws = {}
+            for _, reason, statement in case.affected():
+                assert statement
+                details = self.feed.details(statement.cve)
+                severity = statement.severity or severity_by_score(details.cvss)
+                flaws[statement.cve] = PackageFlaw(details, severity, statement, reason)
+            self._flaws[key] = flaws
+        return self._flaws[key]
+
+
+class HostScan:
+    """Judges hosts within one reader, whose ids of contents it remembers."""
+
+    def __init__(self, judge: FleetJudge, hosts: HostReader) -> None:
+        self.judge = judge
+        self.hosts = hosts
+        self._rows: dict[int, Cells] = {}
+        self._platforms: dict[HostPlatform, tuple[set[int], dict[int, JudgedPackage]]] = {}
+
+    def os_row(self, agent: int, as_of: int | None) -> Cells | None:
+        """Return the host's row of `osinfo`."""
+        row = max(self.hosts.rows(OSINFO, [agent], as_of), key=lambda each: each.since, default=None)
+        return row.cells if row else None
+
+    def host(self, agent: int, as_of: int | None) -> JudgedHost | None:
+        """Return the verdicts about a host at a moment; None if it had not reported its operating system."""
+        if (system := self.os_row(agent, as_of)) is None:
+            return None
+        platform = platform_of(system)
+        if not self.judge.feed.covers(platform.release):
+            obstacle = f"The host cannot be judged: the feed has no records of {platform.release}."
+            return JudgedHost(platform, (JudgedPackage(platform.release, "", obstacle=obstacle),))
+        if windows := windows_package(system):
+            return JudgedHost(platform, tuple(filter(None, [self.judge.package(platform, windows)])))
+        return JudgedHost(
+            platform, self._packages(platform, set(self.hosts.content_ids(PACKAGES, agent, as_of)))
+        )
+
+    def _packages(self, platform: HostPlatform, ids: set[int]) -> tuple[JudgedPackage, ...]:
+        seen, flawed = self._platforms.setdefault(platform, (set(), {}))
+        if len(self._rows) > MAX_REMEMBERED:
+            self._rows = {}
+        new, room = ids - seen, MAX_HOST_FINDINGS
+        if unread := new.difference(self._rows):
+            self._rows.update((each.id, each.cells) for each in self.hosts.contents(PACKAGES, unread))
+        found: dict[int, JudgedPackage] = {}
+        for content in sorted(new | (flawed.keys() & ids)):
+            seen.add(content)
+            if judged := flawed.get(content) or self.judge.package(platform, self._rows[content]):
+                flawed[content] = judged
+                if (room := room - len(judged.flaws)) < 0:
+                    obstacle = (
+                        f"Further packages are not judged: the host has over {MAX_HOST_FINDINGS} findings."
+                    )
+                    return *found.values(), JudgedPackage(platform.release, "", obstacle=obstacle)
+                found[id(judged)] = judged
+        return tuple(found.values())

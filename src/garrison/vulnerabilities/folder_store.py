@@ -1,0 +1,130 @@
+"""The files of feeds and decisions on one node. All calls block.
+
+etc/vulnerabilities/feed.json, SHA256.part    the present feed; shared files, so equal on all nodes
+etc/vulnerabilities/decisions.json            all decisions; a shared file too
+queue/feeds/MICROSECONDS-DIGEST.feed          this node's whole copy of each feed, named by the time of its import
+"""
+
+from __future__ import annotations
+
+import re
+from datetime import datetime
+from pathlib import Path
+from typing import Any, TypeVar
+
+from garrison.ground.errors import PeerError, StoreError
+from garrison.ground.files import make_folder
+from garrison.ground.questions import decode
+from garrison.hosts.schema import moment_of
+from garrison.vulnerabilities.decisions import DECISIONS_FORMAT, DecisionFile, FindingDecision
+from garrison.vulnerabilities.feeds.model import FeedError
+from garrison.vulnerabilities.questions import MAX_FEED_BYTES, PublishedFeed
+
+SHARED = "etc/vulnerabilities"
+FEED, DECISIONS = f"{SHARED}/feed.json", f"{SHARED}/decisions.json"
+
+MAX_KEPT_BYTES = 1 << 30
+"""Former feeds on a node. Halved, the knowledge of a past day is less exact. Doubled, they take twice the disk."""
+MAX_UPLOADS = 4
+"""Unfinished uploads. Halved, imports at the same time end each other. Doubled, broken ones take twice the disk."""
+
+T = TypeVar("T")
+
+
+def part_path(digest: str) -> str:
+    """Return the shared file of a feed's part."""
+    return f"{SHARED}/{digest}.part"
+
+
+def _imported(path: Path) -> int:
+    return int(path.name.partition("-")[0])
+
+
+class VulnerabilityFolder:
+    """The files below one home folder. Readers raise StoreError for a damaged file."""
+
+    def __init__(self, root: Path) -> None:
+        self.root = root
+        self._kept = root / "queue/feeds"
+        self._decoded: dict[str, tuple[bytes, Any]] = {}
+
+    def _read(self, name: str, kind: type[T]) -> T | None:
+        try:
+            content = (self.root / name).read_bytes()
+            if name not in self._decoded or self._decoded[name][0] != content:
+                self._decoded[name] = content, decode(content, kind)
+        except FileNotFoundError:
+            return None
+        except (OSError, PeerError) as error:
+            raise StoreError(name, str(error)) from error
+        value: T = self._decoded[name][1]
+        return value
+
+    def published(self) -> PublishedFeed | None:
+        """Return the cluster's feed."""
+        return self._read(FEED, PublishedFeed)
+
+    def decisions(self) -> tuple[FindingDecision, ...]:
+        """Return all decisions, oldest first."""
+        file = self._read(DECISIONS, DecisionFile) or DecisionFile()
+        if file.format > DECISIONS_FORMAT:
+            raise StoreError(DECISIONS, f"it has format {file.format}, which only a newer release reads")
+        return file.decisions
+
+    def parts(self) -> set[str]:
+        """Return the shared files of all parts on this disk."""
+        return {part_path(each.stem) for each in (self.root / SHARED).glob("*.part")}
+
+    def copy_of(self, feed: PublishedFeed) -> Path:
+        """Return the place of a feed's whole copy."""
+        return self._kept / f"{moment_of(feed.imported)}-{feed.digest}.feed"
+
+    def assemble(self, feed: PublishedFeed) -> None:
+        """Make the whole copy unless it exists. Raises OSError while a part is missing."""
+        if self.copy_of(feed).exists():
+            return
+        make_folder(self._kept)
+        with (unfinished := self._kept / "assembled").open("wb") as file:
+            file.writelines((self.root / part_path(each)).read_bytes() for each in feed.parts)
+        unfinished.replace(self.copy_of(feed))
+        copies = self.copies()
+        while len(copies) > 3 and sum(each.stat().st_size for each in copies) > MAX_KEPT_BYTES:
+            # The removal that leaves the smallest gap keeps the past covered evenly. The newest two are in use.
+            gaps = {
+                at: _imported(copies[at + 1]) - _imported(copies[at - 1]) for at in range(1, len(copies) - 2)
+            }
+            copies.pop(min(gaps, key=gaps.__getitem__)).unlink()
+
+    def copies(self) -> list[Path]:
+        """Return the whole copies, oldest first."""
+        return sorted(
+            (each for each in self._kept.glob("*.feed") if re.match(r"\d+-", each.name)), key=_imported
+        )
+
+    def known_at(self, at: datetime) -> Path:
+        """Return the newest copy that was imported up to a time. Raises FeedError without one."""
+        if earlier := [each for each in self.copies() if _imported(each) <= moment_of(at)]:
+            return earlier[-1]
+        raise FeedError(f"This node had no feed at {at:%Y-%m-%d %H:%M}. Ask with the knowledge of today.")
+
+    def upload(self, name: str) -> Path:
+        """Return the place of an upload."""
+        return self._kept / f"{name}.upload"
+
+    def append(self, name: str, content: bytes) -> None:
+        """Add to an upload. Raises FeedError if it grows too large, and StoreError."""
+        path = self.upload(name)
+        make_folder(self._kept)
+        try:
+            uploads = sorted(self._kept.glob("*.upload"), key=lambda each: each.stat().st_mtime)
+            for stale in uploads[:-MAX_UPLOADS]:
+                stale.unlink()
+            with path.open("ab") as file:
+                size = file.tell() + file.write(content)
+        except OSError as error:
+            raise StoreError(str(path), str(error)) from error
+        if size > MAX_FEED_BYTES:
+            path.unlink()
+            raise FeedError(
+                f"The feed has more than {MAX_FEED_BYTES >> 20} MiB. Build it from fewer sources."
+            )

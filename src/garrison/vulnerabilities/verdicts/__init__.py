@@ -1,0 +1,1 @@
+"""The verdict about one package and one CVE, with its reason. Pure."""

@@ -1,0 +1,75 @@
+"""Finds the module stream of an rpm from its version, because agents do not report it. Pure.
+
+Each stream has its own fixes: nodejs 20 is above the fix for nodejs 18 and may still lack its own. Most streams are
+named after the version of their main package. Any other package belongs to the stream with the most similar build.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from itertools import takewhile
+
+from garrison.vulnerabilities.feeds.model import AdvisoryStatement, is_module_build
+from garrison.vulnerabilities.verdicts.subject import InstalledPackage
+
+
+def _segments(version: str) -> list[str]:
+    return re.findall(r"[0-9]+|[a-z]+", version.rpartition(":")[2])
+
+
+def _is_named_after(stream: str, version: str) -> bool:
+    name = _segments(stream)
+    return bool(name) and _segments(version)[: len(name)] == name
+
+
+class StreamGuide:
+    """The streams that the statements about one package know."""
+
+    def __init__(self, statements: Sequence[AdvisoryStatement]) -> None:
+        self._builds = {(each.stream, each.fixed) for each in statements if each.fixed and ":" in each.stream}
+        self._rolling = {stream for stream, fixed in self._builds if not _is_named_after(stream, fixed)}
+        self._has_plain_builds = any(each.fixed and not each.stream for each in statements)
+        self._known: dict[str, set[str]] = {}
+
+    def _streams_of(self, version: str) -> set[str]:
+        if version not in self._known:
+            own = _segments(version)
+            likeness = [
+                (sum(takewhile(bool, map(str.__eq__, own, _segments(fixed)))), stream)
+                for stream, fixed in self._builds
+                if stream in self._rolling or _is_named_after(stream, version)
+            ]
+            best = max(likeness, default=(0, ""))[0]
+            self._known[version] = {stream for score, stream in likeness if score == best > 0}
+        return self._known[version]
+
+    def select(
+        self, statements: Sequence[AdvisoryStatement], package: InstalledPackage
+    ) -> list[AdvisoryStatement]:
+        """Return the statements that speak of the package's stream, or of no stream if it has none."""
+        if not is_module_build(package.version):
+            return [each for each in statements if not each.stream]
+        modular = [each for each in statements if each.stream]
+        if not modular:  # Red Hat may omit the stream of a package that exists only as a module
+            return [] if self._has_plain_builds else list(statements)
+        return (
+            [each for each in modular if each.stream == package.stream]
+            or [each for each in modular if self._is_nearest(each, package.version)]
+            or [each for each in modular if self._is_possible(each, package.name, package.version)]
+        )
+
+    def _is_nearest(self, statement: AdvisoryStatement, version: str) -> bool:
+        streams = self._streams_of(statement.fixed) if statement.stream == "?" else {statement.stream}
+        return bool(streams & self._streams_of(version))
+
+    def _is_possible(self, statement: AdvisoryStatement, name: str, version: str) -> bool:
+        module = statement.stream.partition(":")[0]
+        has_one_stream = module[-1:].isdigit() and name.startswith(module + "-")  # such as python39
+        if has_one_stream or _is_named_after(statement.stream, version):
+            return True
+        if self._streams_of(version):
+            return False
+        if statement.fixed:
+            return statement.stream == "?" and _segments(statement.fixed)[:2] == _segments(version)[:2]
+        return not statement.stream.rpartition(":")[2][:1].isdigit()

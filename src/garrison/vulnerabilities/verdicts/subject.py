@@ -1,0 +1,138 @@
+"""Translates a package of the inventory into the name and version that its distribution's records use. Pure."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+from garrison.vulnerabilities.feeds.microsoft import WINDOWS, windows_release
+from garrison.vulnerabilities.feeds.model import format_of
+
+
+class InstalledPackage(NamedTuple):
+    """A package as an agent reports it. `source` is dpkg's raw field, such as `util-linux (2.38.1-5)`."""
+
+    name: str
+    version: str
+    source: str = ""
+    vendor: str = ""
+    stream: str = ""
+    """The rpm module stream, if somebody knows it."""
+
+
+class HostPlatform(NamedTuple):
+    """The feed's name of a host's release, and the host's `uname -r` if it is known."""
+
+    release: str
+    kernel: str = ""
+
+
+class JudgedSubject(NamedTuple):
+    """The release, source package and version to look up. `source` is empty if the agent does not tell it."""
+
+    release: str
+    source: str
+    version: str
+
+
+_ALIASES = {"rhel": "redhat", "suse": "sles", "sled": "sles", "sles_sap": "sles"}
+_SOURCE = re.compile(r"\s*([^\s(]*)\s*(?:\((.*)\))?")
+_KERNEL_WRAPPER = re.compile(r"linux-(?:signed|meta|latest)(.*?)(?:-(?:amd64|arm64|i386))?")
+_BACKPORT = re.compile(r"(.+)~bpo(\d\d?)\+\d+")
+_RPM_KERNEL = re.compile(r"kernel(?!-s?rpm-macros|-firmware)(-.+)?|(python3?-|lib)?perf|bpftool|rtla|rv")
+_OWN_WORDS = re.compile(
+    "(deb|bpo|nmu|exp|experimental|dfsg|ds|really|git|svn|cvs|rc|cross|wheezy|squeeze|lenny|etch"
+    "|u?buntu|build|esm|fips|gke|fakesync|willsync)+"
+)
+"""The words in the revisions of Debian and Ubuntu. Other vendors add their name or a codename, as in `-1~bookworm`."""
+_FOREIGN_MARK = re.compile(
+    r"nodesource|pgdg|\+maria|\.remi|\.ngx|\.elrepo|\.fc\d\d|\.amzn|\duek", re.IGNORECASE
+)
+_RPM_VENDORS = {"redhat": "red hat", "almalinux": "almalinux|cloudlinux", "rocky": "rocky"}
+
+
+def release_of(distribution: str, version: str) -> str:
+    """Return the feed's name for `ID` and `VERSION_ID` of os-release, such as `redhat:9` for `rhel` and `9.4`."""
+    name = _ALIASES.get(distribution.lower(), distribution.lower())
+    numbers = re.findall(r"[0-9]+", version)
+    if name == "opensuse-tumbleweed" or not numbers:
+        return f"{name}:{'edge' if version == 'edge' else ''}"
+    has_minor = name in ("ubuntu", "alpine", "sles", "opensuse-leap")
+    return f"{name}:{'.'.join([*numbers, '0'][: 1 + has_minor])}"
+
+
+def windows_platform(product: str, version: str) -> HostPlatform:
+    """Return the platform for a product name and a version such as `10.0.20348.2700`."""
+    return HostPlatform(windows_release(product, "".join(version.split(".")[2:3])))
+
+
+def subject_of(release: str, package: InstalledPackage) -> JudgedSubject:
+    """Return the subject of a package. A Debian backport belongs to the release that it was rebuilt from."""
+    package_format = format_of(release)
+    if package_format == "win":
+        return JudgedSubject(release, WINDOWS, package.version)
+    named = _SOURCE.match(package.source)
+    assert named
+    if package_format != "deb":
+        # The fix of a source rpm does not compare with a binary package that has a version of its own.
+        return JudgedSubject(release, package.name if named[2] else named[1], package.version)
+    source, version = named[1] or package.name, named[2] or package.version
+    if wrapper := _KERNEL_WRAPPER.fullmatch(
+        source
+    ):  # the image has the kernel's version, its signed source has not
+        source, version = f"linux{wrapper[1]}", package.version
+    if release.startswith("debian:") and (backport := _BACKPORT.fullmatch(version)):
+        release, version = f"debian:{int(backport[2]) + 1}", backport[1]
+    return JudgedSubject(release, source, version)
+
+
+def foreign_mark(subject: JudgedSubject, vendor: str) -> str:
+    """Return the vendor or the word in the version that shows another vendor's build, or an empty text.
+
+    The vendor of a deb is its maintainer, who may have any address, so it tells nothing.
+    """
+    if found := _FOREIGN_MARK.search(subject.version):
+        return found[0]
+    package_format = format_of(subject.release)
+    if package_format == "deb" and "-" in subject.version:
+        words = re.findall(r"[a-z]{2,}", subject.version.rpartition("-")[2].lower())
+        return next((word for word in words if not _OWN_WORDS.fullmatch(word)), "")
+    own = _RPM_VENDORS.get(subject.release.partition(":")[0], r"(open)?suse")
+    return vendor.strip() if package_format == "rpm" and not re.match(own, vendor.lower()) else ""
+
+
+def is_kernel_package(subject: JudgedSubject, name: str) -> bool:
+    """Return whether the package is built from a kernel's source, so that it shares the kernel's records."""
+    if format_of(subject.release) == "rpm":
+        return bool(_RPM_KERNEL.fullmatch(name))
+    if format_of(subject.release) != "deb" or "firmware" in subject.source:
+        return False
+    is_flavor = subject.source.startswith("linux-") and re.match(r"\d+\.\d+\.\d+[-.]\d+[.~]", subject.version)
+    return subject.source == "linux" or bool(is_flavor)
+
+
+def idle_kernel_reason(platform: HostPlatform, package: InstalledPackage) -> str:
+    """Return why a kernel package is not the running kernel. Return an empty text if it is, or if none is known."""
+    if not platform.kernel:
+        return ""
+    if format_of(platform.release) == "deb":
+        image = re.fullmatch(
+            r"linux-(?:image|binary)-(?:unsigned-)?(\d+\.\d+\..+?)(?:-unsigned)?", package.name
+        )
+        runs = image and platform.kernel == image[1]
+    elif platform.release.startswith(("sles", "opensuse")):  # uname omits the rebuild counter
+        image = re.fullmatch(r"kernel-(default|azure|rt|64kb|preempt|kvmsmall)(?:-base)?", package.name)
+        version, _, flavor = platform.kernel.rpartition("-")
+        runs = image and image[1] == flavor and package.version.startswith(version + ".")
+    else:
+        core = "" if platform.release in ("redhat:6", "redhat:7") else "-core"
+        image = re.fullmatch(rf"kernel((?:-rt|-64k|-debug|-zfcpdump)*){core}", package.name)
+        build = re.escape(package.version.rpartition(":")[2])
+        variant = set(re.findall(r"rt|64k|debug|zfcpdump", platform.kernel))
+        is_build = bool(re.fullmatch(rf"{build}(\.[a-z]\w+)*(\+[\w-]+)?", platform.kernel))
+        runs = image and is_build and variant == set(image[1].split("-")[1:])
+    if not image:
+        return f"{package.name} holds no kernel, and only the running kernel is judged."
+    return (
+        "" if runs else f"{package.name} {package.version} is installed, but the host runs {platform.kernel}."
+    )

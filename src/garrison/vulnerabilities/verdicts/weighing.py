@@ -1,0 +1,129 @@
+"""Weighs the statements about one CVE against an installed version. Pure. docs/vulnerabilities.md has the rules."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Literal, NamedTuple
+
+from garrison.vulnerabilities.feeds.model import AdvisoryStatement
+
+VerdictWord = Literal["affected", "fixed", "not affected", "no data"]
+
+_MINOR = re.compile(r"\.el(\d+)_(\d+)|module[+_]el(\d+)\.(\d+)")
+
+
+class PackageVerdict(NamedTuple):
+    """A verdict, its reason in one sentence, and the statement that decided it."""
+
+    verdict: VerdictWord
+    reason: str
+    statement: AdvisoryStatement | None = None
+
+
+class ComparedVersion(NamedTuple):
+    """The installed version with its sort key. `name` is the package as the reason names it."""
+
+    name: str
+    version: str
+    key: bytes
+    package_format: str
+
+    def __str__(self) -> str:
+        return f"{self.name} {self.version}"
+
+
+def cannot_be_judged(package: object, why: str, statement: AdvisoryStatement | None = None) -> PackageVerdict:
+    """Return the verdict `no data`."""
+    return PackageVerdict("no data", f"{package} cannot be judged: {why}.", statement)
+
+
+def weigh(statements: Sequence[AdvisoryStatement], installed: ComparedVersion) -> PackageVerdict:
+    """Return the verdict. All statements must be about one CVE and about the stream of the installed version."""
+    statements = _of_branch(statements, installed)
+    statements = [each for each in statements if not each.is_fallback] or statements
+    states = {each.state: each for each in statements}
+    if "fixed" in states:
+        verdict = _against_fixes([each for each in statements if each.state == "fixed"], installed)
+    elif said := states.get("open"):
+        verdict = PackageVerdict("affected", f"{installed} is affected and has no fix{_noted(said)}.", said)
+    elif said := states.get("not affected"):
+        return PackageVerdict(
+            "not affected",
+            f"The distribution says that {installed.name} is not affected{_noted(said)}.",
+            said,
+        )
+    elif said := states.get("unknown"):
+        return cannot_be_judged(installed, f"record {said.record} gives no verdict{_noted(said)}", said)
+    else:
+        return cannot_be_judged(
+            installed, "the records speak only of other module streams or update channels"
+        )
+    if verdict.verdict == "affected" and verdict.statement and (denial := states.get("not affected")):
+        return cannot_be_judged(
+            installed, f"records {verdict.statement.record} and {denial.record} contradict each other", denial
+        )
+    return verdict
+
+
+def _noted(statement: AdvisoryStatement) -> str:
+    return f" ({statement.note})" if statement.note else ""
+
+
+def _minor_of(version: str) -> str:
+    found = _MINOR.search(version)
+    return ".".join(filter(None, found.groups())) if found else ""
+
+
+def _of_branch(
+    statements: Sequence[AdvisoryStatement], installed: ComparedVersion
+) -> Sequence[AdvisoryStatement]:
+    """Return the statements of the update channels that the installed build can come from."""
+    if not any(each.branch for each in statements):
+        return statements
+    main = [each for each in statements if not each.branch]
+    if installed.package_format == "rpm":
+        own = "cloud" if ".cloud" in installed.version else _minor_of(installed.version)
+        minor = [each for each in statements if each.branch and each.branch == own]
+        # The build may also come from the main channel, so only an installed fix of the minor release counts here.
+        return [each for each in minor if each.fixed and each.key <= installed.key] or main or minor
+    if "fips" in str(installed).lower() and (fips := [each for each in statements if each.branch == "fips"]):
+        return fips
+    pro = [each for each in statements if each.branch == "pro"]
+    is_settled = any(each.state in ("fixed", "not affected") and not each.is_fallback for each in main)
+    is_pro_build = "esm" in installed.version or any(each.key == installed.key for each in pro)
+    return main if is_settled and not is_pro_build else main + pro
+
+
+def _against_fixes(fixes: list[AdvisoryStatement], installed: ComparedVersion) -> PackageVerdict:
+    fixes.sort(key=lambda each: each.key)
+    reached = [each for each in fixes if each.key <= installed.key]
+    missing = fixes[len(reached) :]
+    for fix in reversed(reached):
+        if fix.key == installed.key:
+            return PackageVerdict("fixed", f"{installed} is the fixed version.", fix)
+        if not missing or _is_inherited(fix, missing, installed):
+            return PackageVerdict("fixed", f"{installed} is newer than the fix {fix.fixed}.", fix)
+    fix = missing[-1 if installed.package_format == "win" else 0]
+    place = (
+        f" of stream {fix.stream}"
+        if ":" in fix.stream
+        else ", which needs Ubuntu Pro"
+        if fix.branch == "pro"
+        else ""
+    )
+    return PackageVerdict("affected", f"{installed} is older than the fix {fix.fixed}{place}.", fix)
+
+
+def _is_inherited(
+    fix: AdvisoryStatement, higher: Sequence[AdvisoryStatement], installed: ComparedVersion
+) -> bool:
+    """Return whether a version between two fixes descends from the lower one.
+
+    A hot patch of Windows has no descendants. Minor release 9.3 branches off before the last updates of 9.2, so it
+    needs its own fix if another advisory names one.
+    """
+    if installed.package_format == "win":
+        return False
+    is_rebuilt = all(each.record == fix.record for each in higher)
+    return is_rebuilt or _minor_of(fix.fixed) in ("", _minor_of(installed.version))

@@ -1,0 +1,242 @@
+"""Feeds from damaged and odd sources, and the rules for replacing one."""
+
+from __future__ import annotations
+
+import io
+import json
+import lzma
+import shutil
+import subprocess
+import tarfile
+from itertools import pairwise
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+from msgspec.structs import replace
+
+from garrison.cli.main import main
+from garrison.config.parse import parse_manager
+from garrison.ground.errors import ConfigError
+from garrison.vulnerabilities import folder_store
+from garrison.vulnerabilities.feed_policy import check_successor, source_statuses
+from garrison.vulnerabilities.feeds import build_store
+from garrison.vulnerabilities.feeds.download_client import download_source
+from garrison.vulnerabilities.feeds.file_store import FeedFile
+from garrison.vulnerabilities.feeds.model import FeedError, FeedSummary, SourceSummary
+from garrison.vulnerabilities.feeds.scores import base_score
+from garrison.vulnerabilities.questions import PublishedFeed, PublishFeed
+from garrison.vulnerabilities.verdicts.rows import PackageQuery, case_of
+from garrison.vulnerabilities.verdicts.subject import HostPlatform, InstalledPackage, idle_kernel_reason
+from tests.vulnerabilities.lab import A, B, C, day, make_feed, tracker
+
+CURL = json.dumps(tracker(curl={A: "1-2"})).encode()
+
+
+def judged(feed: Path, name: str, version: str, system: str = "debian 12", **more: str) -> str:
+    return ": ".join(
+        case_of(FeedFile(feed), PackageQuery(*system.split(), version, A, name, **more)).verdict(A)[:2]
+    )
+
+
+def tar(name: str, content: bytes, packing: str = "") -> bytes:
+    with tarfile.open(fileobj=(data := io.BytesIO()), mode=f"w:{packing}") as archive:
+        (entry := tarfile.TarInfo(name)).size = len(content)
+        archive.addfile(entry, io.BytesIO(content))
+    return data.getvalue()
+
+
+def test_each_changed_byte_and_each_cut_is_refused(tmp_path: Path) -> None:
+    path = make_feed(tmp_path, {"debian/a.json": CURL})
+    whole = path.read_bytes()
+    for at in range(len(whole)):
+        for number, content in enumerate((whole[:at], whole[:at] + bytes([whole[at] ^ 1]) + whole[at + 1 :])):
+            (changed := tmp_path / f"{at}-{number}").write_bytes(content)
+            with pytest.raises(FeedError, match=r"not a feed|newer format|is cut|wrong signature"):
+                FeedFile(changed)
+
+
+def test_the_stored_sort_keys_belong_to_the_format(tmp_path: Path) -> None:
+    """Other keys need a new FEED_FORMAT, because existing files hold these."""
+    entry = FeedFile(make_feed(tmp_path)).index("debian:12")["curl"]
+    assert entry.safe_from == b"\0\x02\x011\x02\x02\x013\x02"
+
+
+@pytest.mark.parametrize(
+    ("name", "content"),
+    [
+        ("a.json", CURL[:-9]),
+        ("a.json.xz", lzma.compress(CURL)[:-9]),
+        ("a.tar.gz", tar("a.json", CURL, "gz")[:-4]),
+        ("a.zip", b"PK"),
+        ("a.json.zst", b"x"),
+        ("a.json", b'{"curl": 1}'),
+    ],
+    ids=range(6),
+)
+def test_a_damaged_source_is_named_and_the_old_feed_stays(tmp_path: Path, name: str, content: bytes) -> None:
+    before = make_feed(tmp_path).read_bytes()
+    with pytest.raises(FeedError, match=r"debian/a\."):
+        make_feed(tmp_path, {f"debian/{name}": content})
+    assert (tmp_path / "feed").read_bytes() == before
+
+
+@pytest.mark.skipif(not shutil.which("zstd"), reason="zstd is not installed")
+def test_zstandard_archives(tmp_path: Path) -> None:
+    packed = subprocess.run(["zstd", "-c"], input=tar("a.json", CURL), capture_output=True, check=True).stdout
+    assert judged(make_feed(tmp_path, {"debian/a.tar.zst": packed}), "curl", "1-1").startswith("affected")
+
+
+def test_doubt_is_never_a_guess(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(build_store, "MAX_STATEMENTS", 2)
+    first = tracker(curl={A: "1-2"}, tar={A: "1-2"}, vim={A: "soon"}, huge=dict.fromkeys((A, B, C), ""))
+    warnings: list[str] = []
+    feed = make_feed(
+        tmp_path,
+        {"debian/a.json": first, "debian/b.json": tracker(tar={A: "0"}, odd={A: 7})},
+        warnings=warnings,
+    )
+    assert "b.json: a malformed record" in warnings[0] and "huge of debian:12" in warnings[1]
+    assert FeedFile(feed).summary.sources[0].skipped == 1
+    for *package, why in [
+        ("tar", "1-1", "contradict"),
+        ("vim", "1-1", "'soon' is not a version"),
+        ("huge", "1-1", "too many records"),
+        ("curl", "latest", "'latest' is not a version"),
+        ("curl", "1-1~bookworm", "another vendor"),
+        ("curl", "1-1.pgdg120+1", "another vendor"),
+        ("curl", "1-1", "debian 7", "no records of debian:7"),
+    ]:
+        verdict = judged(feed, *package)
+        assert verdict.startswith("no data") and "cannot be judged" in verdict and why in verdict
+
+
+def test_origins_of_apk_and_vendors_of_rpm(tmp_path: Path) -> None:
+    fix = {
+        "package": {"ecosystem": "AlmaLinux:9", "name": "nginx"},
+        "ranges": [{"events": [{"introduced": "0"}, {"fixed": "2-1.el9"}]}],
+    }
+    files = {
+        "alpine/v3.22/main.json": {
+            "distroversion": "v3.22",
+            "packages": [{"pkg": {"name": "openssl", "secfixes": {"3.1-r1": [f"{A} GHSL-1"]}}}],
+        },
+        "alpine/v3.22/main.tar.gz": tar("APKINDEX", b"P:libssl3\no:openssl\n\n", "gz"),
+        "almalinux/a.json": {"id": "ALSA-1", "related": [A], "affected": [fix]},
+    }
+    feed = make_feed(tmp_path, files)
+    assert (
+        judged(feed, "libssl3", "3.1-r0", "alpine 3.22.1")
+        == "affected: openssl 3.1-r0 is older than the fix 3.1-r1."
+    )
+    assert judged(feed, "nginx", "1-1.el9", "almalinux 9.4", vendor="AlmaLinux").startswith("affected")
+    assert "another vendor" in judged(feed, "nginx", "1-1.el9", "almalinux 9.4", vendor="NGINX Packaging")
+
+
+@pytest.mark.parametrize(
+    ("release", "kernel", "name", "version", "runs"),
+    [
+        ("redhat:9", "5.14.0-7.el9.x86_64+rt", "kernel-rt-core", "5.14.0-7.el9", True),
+        ("redhat:9", "5.14.0-7.el9.x86_64+rt", "kernel-core", "5.14.0-7.el9", False),
+        ("redhat:9", "5.14.0-7.el9.x86_64", "kernel", "5.14.0-7.el9", False),
+        ("redhat:7", "3.10.0-7.el7.x86_64", "kernel", "3.10.0-7.el7", True),
+        ("sles:15.5", "5.14.21-150500.55.7-default", "kernel-default", "5.14.21-150500.55.7.1", True),
+        ("sles:15.5", "5.14.21-150500.55.7-default", "kernel-default", "5.14.21-150500.55.73.1", False),
+        ("debian:12", "6.1.0-9-amd64", "linux-image-6.1.0-9-amd64-unsigned", "6.1.27-1", True),
+    ],
+)
+def test_the_running_kernel(release: str, kernel: str, name: str, version: str, runs: bool) -> None:
+    assert (idle_kernel_reason(HostPlatform(release, kernel), InstalledPackage(name, version)) == "") == runs
+
+
+def test_a_base_score_leaves_out_the_threat() -> None:
+    assert base_score("CVSS:4.0/AV:N/AC:L/AT:N/PR:N/UI:N/VC:H/VI:H/VA:H/SC:N/SI:N/SA:N/E:U") == 9.3
+
+
+def published(built: int = 5, data: int = 5, source: str = "debian", signer: str = "a") -> PublishedFeed:
+    return PublishedFeed(
+        "0" * 64, signer, FeedSummary(day(built), (SourceSummary(source, day(data).date(), 1),)), day(6)
+    )
+
+
+@pytest.mark.parametrize(
+    ("change", "text", "consent"),
+    [
+        ({"signer": "b"}, "signed by b, not by a", {"signer": "b"}),
+        ({"built": 4}, "older than the present", {"allows_older": True}),
+        ({"data": 4}, "older data of debian", {"allows_older": True}),
+        ({"source": "kev"}, "lacks the source debian", {"allows_older": True}),
+    ],
+)
+def test_a_doubtful_successor_needs_consent(
+    change: dict[str, Any], text: str, consent: dict[str, Any]
+) -> None:
+    with pytest.raises(FeedError, match=text):
+        check_successor(published(), PublishFeed(published(**change)))
+    check_successor(published(), PublishFeed(published(**change), **consent))
+
+
+def test_times() -> None:
+    with pytest.raises(FeedError, match="future"):
+        check_successor(None, PublishFeed(published(built=8)))
+    cases = [("debian", 6, 86400), ("debian", 7, 86400), ("debian", 7, 0), ("microsoft", 30, 86400)]
+    old = [
+        source_statuses(published(source=name).summary, day(at), age_s)[0].is_old for name, at, age_s in cases
+    ]
+    assert old == [False, True, False, False]
+
+
+def test_former_feeds_thin_out_evenly(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(folder_store, "MAX_KEPT_BYTES", 6)
+    (tmp_path / folder_store.SHARED).mkdir(parents=True)
+    (tmp_path / folder_store.part_path("p")).write_bytes(b"x")
+    folder = folder_store.VulnerabilityFolder(tmp_path)
+    feeds = [replace(published(), imported=day(number), parts=("p",)) for number in range(18)]
+    for feed in feeds:
+        folder.assemble(feed)
+    kept = [number for number, feed in enumerate(feeds) if folder.copy_of(feed).exists()]
+    assert len(kept) == 6 and {0, 16, 17} < set(kept)
+    assert max(later - earlier for earlier, later in pairwise(kept)) <= 5
+
+
+def test_a_download_repeats_only_after_a_change(tmp_path: Path) -> None:
+    changed, asked = "Tue, 01 Dec 2026 00:00:00 GMT", []
+    answers = [
+        httpx.Response(200, headers={"Last-Modified": changed}, content=b"{}"),
+        httpx.Response(304),
+        httpx.Response(503),
+    ]
+    with httpx.Client(
+        transport=httpx.MockTransport(lambda request: asked.append(request) or answers.pop(0))
+    ) as client:
+        download_source(client, "kev", tmp_path)
+        download_source(client, "kev", tmp_path)
+        with pytest.raises(FeedError, match=r"kev cannot be downloaded.*503"):
+            download_source(client, "kev", tmp_path)
+    assert asked[1].headers["If-Modified-Since"] == changed
+    assert (tmp_path / "kev/catalog.json").read_bytes() == b"{}"
+
+
+def test_a_fetch_needs_a_signer() -> None:
+    with pytest.raises(ConfigError, match="no <signer>"):
+        parse_manager("<ossec_config><feeds><url>https://example.org/f</url><signer/></feeds></ossec_config>")
+
+
+def test_judge_answers_each_wrong_line(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    row = {
+        "distribution": "debian",
+        "release": "12",
+        "source_package": "curl",
+        "installed_version": "1-1",
+        "cve": A,
+    }
+    (tmp_path / "rows").write_bytes(b"\xff\n\n{}\n" + json.dumps(row).encode())
+    assert (
+        main(["vulnerabilities", "judge", "--feeds", str(make_feed(tmp_path)), str(tmp_path / "rows")]) == 1
+    )
+    assert capsys.readouterr().out.splitlines() == [
+        "1: no data: Line 1 cannot be judged: it is not JSON.",
+        "3: no data: Line 3 cannot be judged: Object missing required field distribution.",
+        "4: affected: curl 1-1 is older than the fix 1-2.",
+    ]

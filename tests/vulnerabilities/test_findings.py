@@ -1,0 +1,219 @@
+"""Findings of a small fleet: lists, time, decisions, alerts and exports."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from garrison.cli.ruleset.logtest_jsonl import answer_all
+from garrison.ground.errors import Refused
+from garrison.hosts.tables import OSINFO, PACKAGES
+from garrison.vulnerabilities import exports
+from garrison.vulnerabilities.decisions import FindingDecision, from_openvex, to_openvex
+from garrison.vulnerabilities.findings import changes, judged
+from garrison.vulnerabilities.questions import (
+    ExplainCve,
+    ListCves,
+    ListExposedHosts,
+    ListFindingRevisions,
+    ListFindings,
+    ListPackageUpdates,
+    ShowExposure,
+    ShowFindingTrend,
+)
+from tests.support.reference import full_program
+from tests.vulnerabilities.lab import DEBIAN, A, B, C, D, FindingLab, day, deb, make_feed, tracker
+
+
+@pytest.fixture
+def lab(tmp_path: Path) -> Iterator[FindingLab]:
+    with FindingLab(tmp_path) as lab:
+        lab.use(make_feed(tmp_path))
+        lab.host(1, deb("curl", "1-1"), deb("tar", "1-1"))
+        lab.host(2, deb("libcurl4", "1-2+b1", "curl (1-2)"), deb("curl", "1") | {"format": "pypi"})
+        lab.host(3, deb("curl", "1-2"))
+        lab.host(4, deb("curl", "1-1"), os_platform="arch")
+        yield lab
+
+
+def found(lab: FindingLab, **wanted: Any) -> list[tuple[int, str]]:
+    return [(int(each.agent), each.cve) for each in lab.ask(ListFindings, **wanted).items]
+
+
+def decision(cve: str = B, kind: str = "false", **more: Any) -> FindingDecision:
+    return FindingDecision(cve=cve, kind=kind, reason="checked", **more)
+
+
+def test_the_fleet_by_exploitation_hosts_and_updates(lab: FindingLab) -> None:
+    assert [(each.cve, each.hosts) for each in lab.ask(ListCves).items] == [(A, 1), (C, 1), (B, 3)]
+    assert lab.ask(ListCves, sort="hosts").items[0].cve == B
+    (update,) = lab.ask(ListPackageUpdates).items
+    assert (update.source, update.version, update.hosts, update.findings, update.exploited) == (
+        "curl",
+        "1-3",
+        3,
+        4,
+        1,
+    )
+    assert [(each.findings, len(each.not_judged)) for each in lab.ask(ListExposedHosts).items] == [
+        (3, 0),
+        (1, 0),
+        (1, 0),
+        (0, 1),
+    ]
+    total = lab.ask(ShowExposure)
+    assert (total.findings, total.high, total.cves, total.hosts_affected, total.hosts_not_judged) == (
+        5,
+        4,
+        3,
+        3,
+        1,
+    )
+
+
+def test_filters_and_pages(lab: FindingLab) -> None:
+    lab.host(5, deb("curl", "1-2"))
+    assert [each for offset in range(7) for each in found(lab, offset=offset, limit=1)] == found(lab)
+    assert found(lab, exploited=True) == found(lab, search="overFLOW") == found(lab, cve=A) == [(1, A)]
+    assert found(lab, severity=["low"]) == found(lab, package="tar") == [(1, C)]
+    assert found(lab, agents=[2, 9]) == [(2, B)] and found(lab, agents=[]) == []
+    lab.apply(erased=[1, 2, 3])
+    assert found(lab) == [(5, B)]
+
+
+def test_since_survives_an_update_without_the_fix_but_not_one_with_it(lab: FindingLab) -> None:
+    lab.update(1, "curl", "1-1", "1-2", day(2))
+    lab.update(1, "curl", "1-2", "1-1", day(4))
+    assert {each.cve: each.since for each in lab.ask(ListFindings, agents=[1], package="curl").items} == {
+        A: day(4),
+        B: day(0),
+    }
+    assert lab.ask(ListFindings, cve=A, as_of=day(1)).items[0].since == day(0)
+    assert lab.ask(ExplainCve, agents=[1], cve=A, as_of=day(3)).reason == "curl 1-2 is the fixed version."
+    assert [each.findings for each in lab.ask(ShowFindingTrend, days=12).days] == [0, 5, 5, 4, 4, *[5] * 7]
+
+
+def test_a_kernel_counts_until_the_reboot(lab: FindingLab) -> None:
+    lab.host(
+        5,
+        *(
+            deb(f"linux-image-6.1.0-{n}-amd64", f"6.1.{n}-1", f"linux-signed-amd64 (6.1.{n}+1)")
+            for n in (1, 2, 3)
+        ),
+    )
+    lab.alerts()
+    lab.put(5, OSINFO, day(1), **DEBIAN | {"release": "6.1.0-2-amd64"})
+    running, *idle = lab.ask(ExplainCve, agents=[5], cve=D).packages
+    assert (running.version, running.finding.since, {each.verdict for each in idle}) == (
+        "6.1.2-1",
+        day(0),
+        {"not affected"},
+    )
+    assert lab.alerts() == []
+    lab.put(5, OSINFO, day(2), **DEBIAN | {"release": "6.1.0-3-amd64"})
+    assert lab.alerts() == [("005", D, "Solved")]
+
+
+def test_the_knowledge_of_today_and_of_then(lab: FindingLab) -> None:
+    lab.alerts()
+    lab.use(
+        make_feed(lab.root, {"debian/tracker.json": tracker(curl={A: "1-2", B: "1-3"}, tar={D: ""})}), day(5)
+    )
+    assert found(lab, package="tar", as_of=day(3)) == [(1, D)]
+    assert found(lab, package="tar", as_of=day(3), knowledge="then") == [(1, C)]
+    assert lab.alerts() == [("001", D, "Active"), ("001", C, "Solved")]
+    with pytest.raises(Refused, match="had no feed"):
+        found(lab, as_of=day(-1), knowledge="then")
+
+
+@pytest.mark.parametrize(
+    ("scope", "closed"),
+    [
+        ({}, [1, 2, 3]),
+        ({"group": "web"}, [1, 2]),
+        ({"group": "gone"}, []),
+        ({"agent": "003"}, [3]),
+        ({"package": "libcurl4"}, [2]),
+        ({"package": "curl", "version": "1-2"}, [3]),
+        ({"kind": "accepted", "until": day(10).date()}, [1, 2, 3]),
+        ({"kind": "accepted", "until": day(9).date()}, []),
+    ],
+)
+def test_a_decision_closes_the_findings_of_its_scope(
+    lab: FindingLab, scope: dict[str, Any], closed: list[int]
+) -> None:
+    before = lab.ask(ListFindingRevisions)
+    lab.decide(decision(**scope))
+    assert sorted(found(lab, state="decided")) == [(agent, B) for agent in closed]
+    assert len(found(lab)) == len(lab.alerts()) == 5 - len(closed)
+    assert [
+        int(agent) for agent, digest in lab.ask(ListFindingRevisions).items() if before[agent] != digest
+    ] == closed
+    assert from_openvex(to_openvex([decision(**scope)], "me", day(0))) == ([decision(**scope)], 0)
+
+
+def test_openvex_of_others() -> None:
+    def said(cve: str, product: str, status: str = "not_affected", **more: str) -> dict[str, Any]:
+        return {
+            "vulnerability": {"name": cve},
+            "products": [{"@id": product}],
+            "status": status,
+            "impact_statement": "checked",
+            **more,
+        }
+
+    rpm = "pkg:rpm/redhat/curl@1-1?epoch=2"
+    statements = [
+        said(A, rpm, "affected", timestamp="2026-02-01T00:00:00Z"),
+        said(A, rpm),
+        said(B, rpm),
+        said(C, "pkg:oci/curl"),
+    ]
+    document = {"timestamp": "2026-01-01T00:00:00Z", "statements": statements}
+    assert from_openvex(document) == ([decision(B, "not_affected", package="curl", version="2:1-1")], 3)
+    with pytest.raises(Refused, match=r"statements\[0\].status"):
+        from_openvex(document | {"statements": [said(A, rpm, "fine")]})
+
+
+def test_each_change_raises_one_alert(lab: FindingLab, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(changes, "MAX_BATCH", 1)
+    monkeypatch.setattr(changes, "MAX_FIRST_ALERTS", 1)
+    assert lab.alerts() == [("001", A, "Active"), ("002", B, "Active"), ("003", B, "Active")]
+    lab.update(1, "curl", "1-1", "1-2", day(1))
+    lab.put(2, PACKAGES, **deb("tar", "1-1"))
+    lab.update(3, "curl", "1-2", "1-3vendor1", day(1))
+    assert lab.alerts() == [("001", A, "Solved"), ("002", C, "Active")]
+    assert lab.alerts() == []
+
+
+def test_invented_packages_are_bounded(lab: FindingLab, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(judged, "MAX_HOST_FINDINGS", 4)
+    lab.host(5, *(deb("curl", f"0.{number}") for number in range(9)))
+    (host,) = lab.ask(ListExposedHosts, agents=[5]).items
+    assert host.findings == 4 and "over 4 findings" in host.not_judged[0]
+
+
+def test_exports(lab: FindingLab) -> None:
+    lab.decide(decision())
+    (finding,) = lab.ask(ListFindings, agents=[2], state="all").items
+    assert (
+        exports.to_csv([replace(finding, package="=cmd")])
+        .splitlines()[1]
+        .startswith(f"{B},'=cmd,1-2+b1,amd64,1-3,High".encode())
+    )
+    (entry,) = exports.to_cyclonedx([finding], "web-2", day(0))["vulnerabilities"]
+    assert entry["affects"] == [{"ref": "pkg:deb/debian/libcurl4@1-2%2Bb1?arch=amd64&distro=debian-12"}]
+    assert entry["analysis"] == {"state": "false_positive", "detail": "checked"}
+    assert exports.state_document(finding)["vulnerability"]["scanner"]["condition"] == "Package less than 1-3"
+
+
+def test_the_rules_of_4_x_take_the_events(lab: FindingLab) -> None:
+    (finding,) = lab.ask(ListFindings, cve=A).items
+    events = [exports.alert_event(finding, "Solved")]
+    events += [exports.alert_event(replace(finding, severity=each), "Active") for each in judged.SEVERITIES]
+    rules = [answer_all(full_program(), [each], "vulnerability-detector")["rule_id"] for each in events]
+    assert rules == ["23502", "23504", "23503", "23504", "23505", "23506"]
