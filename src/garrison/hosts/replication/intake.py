@@ -1,7 +1,7 @@
 """The messages of this node's agents that wait for the cluster's log. Pure; `now` is monotonic seconds.
 
-The queue never slows the agents down, because their alerts must not wait for their inventory. When it fills up, it
-drops first the rows of the busiest agents, then all rows, and integrity checks last. The next check repairs the loss.
+The queue never slows the agents down, because their alerts must not wait for their inventory. It drops the
+messages beyond an agent's share. When it fills up, it drops rows before checks. The next check repairs the loss.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from garrison.hosts.writing.batch import MAX_BATCH_BYTES, MAX_MESSAGE_BYTES, Age
 
 MAX_WAITING_BYTES = 64 << 20
 """Halved: a shorter outage of the engine loses changes. Doubled: more memory during an outage."""
-MAX_SHARE_BYTES = 4 << 20
-"""An agent's part of a queue that is half full. Halved: an ordinary first scan may lose rows. Doubled: fewer hostile
-agents can fill the queue."""
+MAX_SHARE_BYTES = 6 << 20
+"""An agent's part of the queue. Halved: an ordinary first scan may lose rows in an outage. Doubled: a flood delays the
+answers to other agents twice as long."""
 MAX_HOURLY_BYTES = 192 << 20
 """Messages of one agent. Halved: the largest first scans need a second hour. Doubled: a hostile agent takes twice as
 much CPU time on every node."""
@@ -49,11 +49,10 @@ class HostIntake:
         if sent > MAX_HOURLY_BYTES:
             raise PeerError(f"it has sent {MAX_HOURLY_BYTES >> 20} MB in this hour")
         share = self._shares.get(agent, 0) + size
-        if self.size_bytes > MAX_WAITING_BYTES // 2:
-            limit = MAX_WAITING_BYTES if b'"integrity_' in text else MAX_WAITING_BYTES * 7 // 8
-            if share > MAX_SHARE_BYTES or self.size_bytes > limit:
-                self.dropped += 1
-                return
+        is_surplus_row = self.size_bytes > MAX_WAITING_BYTES * 7 // 8 and b'"integrity_' not in text
+        if share > MAX_SHARE_BYTES or is_surplus_row or self.size_bytes > MAX_WAITING_BYTES:
+            self.dropped += 1
+            return
         self._shares[agent] = share
         self.size_bytes += size
         self._waiting.append((at, message))
