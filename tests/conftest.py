@@ -72,5 +72,20 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
                 item.add_marker(pytest.mark.xdist_group("reference" if _needs_reference(item) else file))
 
 
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """Say how many tests used a real OpenSearch or Kafka, because they are skipped by default."""
+    passed, failed, skipped = (
+        sum(
+            report.nodeid.startswith("tests/outputs/java/")
+            for report in terminalreporter.stats.get(outcome, ())
+        )
+        for outcome in ("passed", "failed", "skipped")
+    )
+    if total := passed + failed + skipped:
+        terminalreporter.write_line(
+            f"{passed + failed} of {total} tests with Java peers ran (make test-peers)"
+        )
+
+
 def _needs_reference(item: pytest.Item) -> bool:
     return isinstance(item, pytest.Function) and hasattr(item.module, "full_program")

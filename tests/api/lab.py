@@ -111,6 +111,7 @@ def answer_plainly(node: ApiNode) -> None:
         "api_config": {},
         "restart": {},
         "ingest": {},
+        "ingest_logs": {},
         "health": {"nodes": []},
         "add_agent": Refused("taken", 9008),
         "order_response": Refused("not there", 1652),
@@ -143,5 +144,6 @@ def answer_plainly(node: ApiNode) -> None:
         "job_start": Refused("no", 1000),
         "job_show": Refused("no", 404),
         "test_output": {},
+        "resend_dead_letters": {"letters": 2},
         "config_history": [],
     }

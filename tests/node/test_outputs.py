@@ -9,6 +9,7 @@ from pathlib import Path
 import httpx
 import pytest
 
+from garrison.outputs.destinations.http_client import basic_login
 from tests.node.test_secrets import client
 from tests.outputs.peers import MailServer
 from tests.ruleset.logins import bad_login
@@ -42,8 +43,28 @@ def upload_events(api: ApiClient) -> None:
     assert api.post("/events", json={"events": ["x"]}, expect=429)["error"] == 6005
 
 
+def export_log(url: str, certificate: Path, password: str, line: str) -> None:
+    """Send a line with the exporter of OpenTelemetry's Python SDK."""
+    from opentelemetry.exporter.otlp.proto.http import Compression
+    from opentelemetry.exporter.otlp.proto.http.log_exporter import OTLPLogExporter
+    from opentelemetry.sdk.logs import LoggerProvider
+    from opentelemetry.sdk.logs.export import SimpleLogRecordProcessor
+    from opentelemetry.sdk.resources import Resource
+
+    login = {"Authorization": basic_login("wazuh", password)}
+    exporter = OTLPLogExporter(
+        f"{url}/x/v1/otlp/logs", str(certificate), headers=login, timeout=60, compression=Compression.Gzip
+    )
+    provider = LoggerProvider(Resource({"service.name": "sshd", "host.name": "gate"}))
+    provider.add_log_record_processor(SimpleLogRecordProcessor(exporter))
+    provider.get_logger("auth").emit(body=line)
+    provider.shutdown()
+
+
 @pytest.mark.slow
-def test_each_output_works_by_itself(tmp_path: Path) -> None:
+def test_each_output_works_by_itself(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"):  # they override the exporter's certificate file
+        monkeypatch.delenv(name, raising=False)
     smtp, port = MailServer(tmp_path), free_port()
     with (
         smtp.running,
@@ -106,6 +127,11 @@ def test_each_output_works_by_itself(tmp_path: Path) -> None:
         upload_events(api)
         uploaded = nodes.wait(lambda: read_rows(node.home / "seen")[2:])[0]
         assert (uploaded["location"], uploaded["data"]["srcuser"]) == ("API-Webhook", "posted")
+        line = "Dec 10 06:55:46 gate sshd[1]: Invalid user exported from 192.0.2.8 port 22"
+        export_log(api.url, node.home / "api/configuration/ssl/server.crt", password, line)
+        exported = read_rows(node.home / "logs/alerts/alerts.json")[-1]  # written before the answer
+        assert (exported["location"], exported["data"]["srcuser"]) == ("otlp/gate/sshd", "exported")
+        assert "sends again: 0" in nodes.garrison("m1", "outputs", "resend", "custom-a").stdout
 
         conf.write_text(conf.read_text().replace("<indexer><enabled>yes", "<indexer><enabled>no"))
         assert "outputs" in nodes.ask("m1", "reload")["reloaded"]

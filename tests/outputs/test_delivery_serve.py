@@ -232,3 +232,19 @@ def test_filters(peer: Recorder, options: str, numbers: list[int]) -> None:
     with peer.lab(options) as lab:
         lab.deliver(alert(1), alert(2, level=6, location="journald"), other)
     assert peer.numbers == numbers
+
+
+def test_dead_letters_are_sent_again_with_their_ids_also_after_a_restart(peer: Recorder) -> None:
+    with peer.lab() as lab:
+        peer.room, peer.failure = 0, BatchRefused("too large")
+        lab.deliver(alert(1), alert(2), b"no alert\n", alert(3, level=0), alert(4))
+        ids = [each["id"] for each in lab.dead_letters()]
+        peer.room, peer.failure = 1, DestinationAway("full")
+        assert lab.run(lab.delivery.resend_dead_letters()) == 5
+        assert lab.deliver().state == "failing"
+    peer.room = 100
+    with peer.lab() as lab:
+        lab.deliver(alert(5))
+        assert peer.numbers == [1, 5, 2, 4] and peer.alerts[-1].id == ids[-1]
+        assert [each["alert"] for each in lab.dead_letters()] == ["no alert", alert(3, level=0)]
+        assert not list(lab.home.dead_letters.glob("*.resend/*"))

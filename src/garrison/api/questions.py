@@ -43,6 +43,9 @@ MAX_ADDRESSES = 256
 MAX_EVENTS, MAX_EVENT_BYTES = 100, 65535
 """The limits of `POST /events` in 4.x. Half refuses its clients; twice holds up the agents' events for longer."""
 
+MAX_OTLP_RECORDS, MAX_OTLP_BYTES = 10_000, 4 << 20
+"""One request, unpacked. Half refuses the collector's default batch of 8,192 records; twice takes more memory."""
+
 
 class ItemList(Struct, frozen=True):
     """Items in the form of the stock API, and their number before paging."""
@@ -122,9 +125,21 @@ class RunLogTest(Question[Document], frozen=True):
 
 @row("ingest", Via.API, WITHIN_S)
 class IngestEvents(Question[Acknowledged], frozen=True):
-    """Hand logs to the node's analysis, all or none. `Refused` 6005 when the caller must try again later."""
+    """Analyze logs, and answer when they are written. `Refused` 6005 when the caller must try again later."""
 
     events: Annotated[Sequence[Annotated[str, Meta(max_length=MAX_EVENT_BYTES)]], Meta(max_length=MAX_EVENTS)]
+
+
+@row("ingest_logs", Via.API, WITHIN_S)
+class IngestLogs(Question[Acknowledged], frozen=True):
+    """As `IngestEvents`, for pairs of location and text, and without a limit of calls."""
+
+    logs: Annotated[
+        Sequence[
+            tuple[Annotated[str, Meta(max_length=256)], Annotated[str, Meta(max_length=MAX_EVENT_BYTES)]]
+        ],
+        Meta(max_length=MAX_OTLP_RECORDS),
+    ]
 
 
 class ConfigurationItems(ItemList, frozen=True):

@@ -8,7 +8,7 @@ from typing import Any
 from garrison.api.agents.lost_views import lost_agents
 from garrison.api.agents.routes import AGENTS, agent_routes, group_routes
 from garrison.api.agents.upgrade_views import upgrade_routes
-from garrison.api.alerts.ingest_views import ingest_route
+from garrison.api.alerts.ingest_views import ingest_route, otlp_route
 from garrison.api.alerts.routes import alert_routes
 from garrison.api.hosts.stock_routes import stock_host_routes
 from garrison.api.hosts.views import host_routes
@@ -48,7 +48,7 @@ def all_routes() -> tuple[Route, ...]:
     found += mitre_routes()
     found += ruleset_routes()
     found += former_routes()
-    found.append(ingest_route())
+    found += [ingest_route(), otlp_route()]
     found += _own_routes(every)
     return tuple(found)
 

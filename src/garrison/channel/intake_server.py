@@ -73,7 +73,9 @@ class EventIntake:
         self._is_round_scheduled = False
         self._received: dict[TcpPeer, list[bytes]] = {}
         self._received_at = 0.0
-        self.receipts = deps.journal and EventReceipts(deps.journal, deps.after_written, self._schedule_round)
+        self.receipts = (
+            EventReceipts(deps.journal, deps.after_written, self._schedule_round) if deps.journal else None
+        )
         self._received_bytes = 0
         self._received_frames = 0
         self._events: list[AgentEvent] = []

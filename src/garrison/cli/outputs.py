@@ -1,4 +1,4 @@
-"""`garrison outputs`: lists the outputs of all nodes, and sends a test alert."""
+"""`garrison outputs`: lists the outputs of all nodes, and sends a test alert or dead letters."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from garrison.cli.terminal.output import add_json_option
 from garrison.cluster.control.client import NotRunning, print_json
 from garrison.cluster.questions.status import ShowClusterStatus
 from garrison.ground.errors import Refused
-from garrison.outputs.questions import SendTestAlert
+from garrison.outputs.questions import ResendDeadLetters, SendTestAlert
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -20,10 +20,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     listing = actions.add_parser("list", help="show state, lag and counts of each output")
     add_json_option(listing)
     add_target_options(listing)
-    test = actions.add_parser("test", help="send a test alert through one output")
-    test.add_argument("name", metavar="NAME", help="the output, as the list names it")
-    test.add_argument("--node", default="", help="the node that sends (default: this one)")
-    add_target_options(test)
+    for name, about in (
+        ("test", "send a test alert through one output"),
+        ("resend", "send the dead letters of one output again"),
+    ):
+        action = actions.add_parser(name, help=about)
+        action.add_argument("name", metavar="NAME", help="the output, as the list names it")
+        action.add_argument("--node", default="", help="the node that sends (default: this one)")
+        add_target_options(action)
 
 
 def run(options: argparse.Namespace) -> int:
@@ -32,6 +36,10 @@ def run(options: argparse.Namespace) -> int:
         if options.action == "test":
             find_target(options).ask(SendTestAlert(options.name, options.node))
             print(f"Output '{options.name}' delivered the test alert.")
+            return 0
+        if options.action == "resend":
+            queued = find_target(options).ask(ResendDeadLetters(options.name, options.node))
+            print(f"Dead letters that output '{options.name}' sends again: {queued.letters}")
             return 0
         nodes = find_target(options).ask(ShowClusterStatus()).view.nodes
     except (Refused, NotRunning) as error:

@@ -59,7 +59,7 @@ from garrison.node.config_load import ConfigReload, read_ruleset
 from garrison.node.duties import SupervisedParts
 from garrison.node.engine_connection import make_engine, make_link
 from garrison.node.group_faults_collect import GroupFaults
-from garrison.node.host_states import make_host_states, make_vulnerabilities
+from garrison.node.host_states import make_host_states, make_vulnerabilities, state_sources
 from garrison.node.jobs import make_jobs
 from garrison.node.parts import LazyPart, build_all
 from garrison.node.status import NodeStatus
@@ -231,7 +231,9 @@ class Node:
         lambda node: BackupCommands(node.command_deps, node.clock, may_write=not node.is_restricted)
     )
     outputs: LazyPart[OutputSet] = LazyPart(
-        lambda node: OutputSet(node.home, node.node_name, node.host_name, node.clock, node.entropy)
+        lambda node: OutputSet(
+            node.home, node.node_name, node.host_name, node.clock, node.entropy, state_sources(node)
+        )
     )
     history: LazyPart[HistoryKeeper] = LazyPart(
         lambda node: HistoryKeeper(node.home.logs, node.config.history, node.clock)

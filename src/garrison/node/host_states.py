@@ -6,11 +6,15 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from garrison.cluster.control.delivery_client import Delivery
+from garrison.ground.questions import Document
 from garrison.hosts.replication.serve import HostDependencies, HostStates
 from garrison.hosts.writing.batch import QUEUES
+from garrison.outputs.states.ports import StateSources
 from garrison.pipeline.event_batch import Event
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
+from garrison.vulnerabilities.exports import state_document
 from garrison.vulnerabilities.folder_store import VulnerabilityFolder
+from garrison.vulnerabilities.questions import FindingFilter, ListFindingRevisions, ListFindings
 from garrison.vulnerabilities.serve import VulnerabilityService
 from garrison.wire.event_line import agent_in
 
@@ -76,4 +80,34 @@ def make_vulnerabilities(node: Node) -> VulnerabilityService:
             hosts_moment=lambda: node.hosts.moment,
             run_noted=lambda question, who: node.journal.run(question, who),
         )
+    )
+
+
+def state_sources(node: Node) -> StateSources:
+    """Return the sources of `wazuh-states-*`. Without a cluster, the host's name stands for it, as in 4.x."""
+
+    def agent_cells(identity: str) -> dict[str, str | None]:
+        agent, status = node.registry.agent(identity), node.status_table.get(identity)
+        return {
+            "agent_name": agent.name if agent else None,
+            "agent_version": (status.version or "").rpartition(" ")[2] if status else None,
+            "agent_host_ip": status.address if status else None,
+        }
+
+    async def revisions() -> dict[str, str] | None:
+        return (
+            await node.vulnerabilities.ask(ListFindingRevisions()) if node.vulnerabilities.has_feed else None
+        )
+
+    async def findings(identity: str) -> Iterable[Document]:
+        page = await node.vulnerabilities.ask(ListFindings(FindingFilter(agents=[int(identity)])))
+        return map(state_document, page.items)
+
+    cluster = node.config.cluster
+    return StateSources(
+        cluster=cluster.name if cluster.present and not cluster.disabled else node.host_name,
+        is_sender=lambda: node.is_ready and node.lease.is_held(),
+        agent_cells=agent_cells,
+        finding_revisions=revisions,
+        findings=findings,
     )

@@ -1,4 +1,4 @@
-"""Answers `garrison outputs test` and the console's button."""
+"""Answers `garrison outputs` and the console's button."""
 
 from __future__ import annotations
 
@@ -7,23 +7,40 @@ from garrison.fabric.dispatcher import handler
 from garrison.ground.errors import Refused
 from garrison.ground.log import printable
 from garrison.ground.questions import Acknowledged
-from garrison.outputs.questions import SendOwnTestAlert, SendTestAlert
+from garrison.outputs.questions import (
+    QueuedLetters,
+    ResendDeadLetters,
+    ResendOwnDeadLetters,
+    SendOwnTestAlert,
+    SendTestAlert,
+)
 from garrison.outputs.serve import OutputSet
 
 
 class OutputCommands:
-    """Sends test alerts, here or on another node."""
+    """Sends test alerts and dead letters, here or on another node."""
 
     def __init__(self, deps: CommandDependencies, outputs: OutputSet) -> None:
         self._deps = deps
         self._outputs = outputs
 
+    def _node(self, name: str) -> str:
+        own = self._deps.link.node_name
+        if name not in ("", own) and not self._deps.presence.is_live(name):
+            raise Refused(f"no node '{printable(name)}' runs in this cluster", 1000)
+        return name or own
+
+    @handler
+    async def _resend(self, asked: ResendDeadLetters) -> QueuedLetters:
+        return await self._deps.dispatcher.ask(self._node(asked.node), ResendOwnDeadLetters(asked.output))
+
+    @handler
+    async def _resend_own(self, asked: ResendOwnDeadLetters) -> QueuedLetters:
+        return QueuedLetters(await self._outputs.named(asked.output).resend_dead_letters())
+
     @handler
     async def _test(self, asked: SendTestAlert) -> Acknowledged:
-        own = self._deps.link.node_name
-        if asked.node not in ("", own) and not self._deps.presence.is_live(asked.node):
-            raise Refused(f"no node '{printable(asked.node)}' runs in this cluster", 1000)
-        return await self._deps.dispatcher.ask(asked.node or own, SendOwnTestAlert(asked.output))
+        return await self._deps.dispatcher.ask(self._node(asked.node), SendOwnTestAlert(asked.output))
 
     @handler
     async def _test_own(self, asked: SendOwnTestAlert) -> Acknowledged:

@@ -7,8 +7,8 @@ import logging
 import os
 import ssl
 import traceback
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
 
 from garrison.config.xml_json import MASK
 from garrison.ground.errors import GarrisonError
@@ -50,17 +50,23 @@ class DestinationConnection:
                 self._destination = await asyncio.to_thread(self._make, self._context)
         return self._destination
 
-    async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
-        """Return the destination's receipt for one try."""
+    @asynccontextmanager
+    async def started(self) -> AsyncIterator[Destination]:
+        """Yield the started destination for one try, within the time limit."""
         destination = await self.destination()
         with self._explained(destination.timeout_error):
             async with asyncio.timeout(self._context.config.timeout_s):
                 if not self._is_started:
                     self._is_started = True
                     await destination.start()
-                receipt = await destination.send(in_schema(batch, self._context.config.schema))
+                yield destination
+
+    async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
+        """Return the destination's receipt for one try."""
+        async with self.started() as destination:
+            receipt = await destination.send(in_schema(batch, self._context.config.schema))
             assert 0 < receipt.done <= len(batch) and all(index < receipt.done for index in receipt.refused)
-        return BatchReceipt(receipt.done, {index: self._safe(why) for index, why in receipt.refused.items()})
+        return BatchReceipt(receipt.done, {index: self.masked(why) for index, why in receipt.refused.items()})
 
     async def close(self) -> None:
         """Close the destination; the next `send` starts it again."""
@@ -73,7 +79,7 @@ class DestinationConnection:
             except DestinationAway as error:
                 log.debug("Output '%s' was not closed in order: %s", self._context.config.name, error)
 
-    def _safe(self, text: str) -> str:
+    def masked(self, text: str) -> str:
         """Return a text of the destination as one short line without the secrets."""
         for secret in sorted(self._context.config.secrets, key=len, reverse=True):
             text = text.replace(secret, MASK)
@@ -84,19 +90,19 @@ class DestinationConnection:
         try:
             yield
         except BatchRefused as error:
-            raise BatchRefused(self._safe(str(error))) from None
+            raise BatchRefused(self.masked(str(error))) from None
         except DestinationAway as error:
-            raise DestinationAway(self._safe(str(error)), error.retry_after_s) from None
+            raise DestinationAway(self.masked(str(error)), error.retry_after_s) from None
         except TimeoutError:
             raise timeout_error(f"no answer within {self._context.config.timeout_s:g} s") from None
         except ModuleNotFoundError as error:
             raise DestinationAway(f"the library {error.name} is missing: install garrison[outputs]") from None
         except (OSError, GarrisonError) as error:
-            raise DestinationAway(self._safe(failure_text(error))) from None
+            raise DestinationAway(self.masked(failure_text(error))) from None
         except Exception as error:  # noqa: BLE001 - the usual traceback would show a library's text with its secrets
             frame = traceback.extract_tb(error.__traceback__)[-1]
             place = f"{type(error).__name__} in {frame.filename}:{frame.lineno}"
-            raise DestinationAway(self._safe(f"{place}: {error}")) from None
+            raise DestinationAway(self.masked(f"{place}: {error}")) from None
 
 
 def failure_text(error: BaseException) -> str:

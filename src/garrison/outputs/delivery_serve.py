@@ -14,15 +14,23 @@ import sys
 from collections.abc import Sequence
 from datetime import datetime
 
+import msgspec
+
 from garrison.cluster.status.report import MAX_TEXT, OutputState, OutputStatus
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import StoreError
 from garrison.ground.tasks import Backoff, Stop, pause
-from garrison.outputs.alert import OutgoingAlert, filter_tests
+from garrison.outputs.alert import OutgoingAlert, decode_alert, filter_tests
 from garrison.outputs.backlog import OutputBacklog, decode_chunk
 from garrison.outputs.connection_client import DestinationConnection, MakeDestination
 from garrison.outputs.cursor import OutputCursor
-from garrison.outputs.destination import BatchReceipt, BatchRefused, DestinationAway, OutputContext
+from garrison.outputs.destination import (
+    BatchReceipt,
+    BatchRefused,
+    Destination,
+    DestinationAway,
+    OutputContext,
+)
 from garrison.outputs.follow_load import AlertFileReader
 from garrison.outputs.store import DeadLetter, OutputStore
 
@@ -71,6 +79,9 @@ class OutputDelivery:
         self._failure = self._disk_fault = self._refusal = ""
         self._refused_at = self._refusal_logged_at = self._measured_at = self._waited_at = -math.inf
         self._is_waiting = False
+        self._may_resend = True
+        """False when no dead letter is queued. The last run may have left some."""
+        self._queueing = asyncio.Lock()
         self._unread_since: datetime | None = None
         """The time of the last batch if the files have more. It gives the lag until the next batch is read."""
 
@@ -127,7 +138,7 @@ class OutputDelivery:
         self._is_waiting = False
         if not (oldest := backlog.first(1)):
             self._unread_since = None
-            return POLL_S if is_at_end else 0.0
+            return await self._resend(destination) if is_at_end else 0.0
         if (delay_s := destination.delay_s(oldest[0])) > 0:
             self._is_waiting, self._waited_at = True, self._clock.monotonic()
             return min(delay_s, MEASURE_EVERY_S)
@@ -141,7 +152,36 @@ class OutputDelivery:
         backlog.remove(await self._send(batch))
         self._unread_since = None if is_at_end else batch[-1].at
         await self._save(backlog.cursor)
-        return POLL_S if is_at_end and backlog.has_room(1) else 0.0
+        return await self._resend(destination) if is_at_end and backlog.has_room(1) else 0.0
+
+    async def resend_dead_letters(self) -> int:
+        """Return the number of dead letters that get another try, whenever no new alert waits. Raises `StoreError`."""
+        async with self._queueing:
+            self._may_resend, self._refused_at = True, -math.inf
+            return await asyncio.to_thread(self._store.queue_dead_letters)
+
+    async def _resend(self, destination: Destination) -> float:
+        """Try one batch of queued dead letters; return the seconds until the next step."""
+        if not self._may_resend:
+            return POLL_S
+        async with self._queueing:
+            size = min(self._batch_size, destination.max_batch)
+            lines = await asyncio.to_thread(self._store.queued_letters, size)
+            self._may_resend = bool(lines)
+        batch: list[OutgoingAlert] = []
+        for line in lines:
+            if isinstance(found := _alert_in(line, self._clock.now()), DeadLetter):
+                if not batch:
+                    self._refuse(found)
+                break
+            batch.append(found)
+        if not lines or (batch and destination.delay_s(batch[0]) > 0):
+            return POLL_S
+        done = await self._send(batch) if batch else 1
+        await self._save_letters()
+        async with self._queueing:
+            await asyncio.to_thread(self._store.pass_letters, lines[:done])
+        return 0.0
 
     async def _read(self, follower: AlertFileReader, backlog: OutputBacklog) -> bool:
         """Add the next lines to the backlog; False at the end of the files."""
@@ -187,9 +227,7 @@ class OutputDelivery:
 
         Delivery continues without a saved cursor, but not without the letters.
         """
-        if self._letters:
-            await asyncio.to_thread(self._store.add_dead_letters, self._letters)
-            self._letters = []
+        await self._save_letters()
         if cursor != self._saved:
             is_due = self._clock.monotonic() - self._checkpoint_at >= CHECKPOINT_EVERY_S
             try:
@@ -199,6 +237,11 @@ class OutputDelivery:
                 self._saved, self._disk_fault = cursor, ""
             except StoreError as error:
                 self._disk_fault = f"the cursor is not saved, so a restart repeats alerts: {error}"
+
+    async def _save_letters(self) -> None:
+        if self._letters:
+            await asyncio.to_thread(self._store.add_dead_letters, self._letters)
+            self._letters = []
 
     async def _measure(self, backlog: OutputBacklog) -> None:
         now = self._clock.monotonic()
@@ -230,3 +273,12 @@ class OutputDelivery:
             lag_bytes=self._lag_bytes if since else 0,
             problem=problem[:MAX_TEXT],
         )
+
+
+def _alert_in(line: bytes, now: datetime) -> OutgoingAlert | DeadLetter:
+    """Return the alert of a dead letter with its former id; the letter itself if it has no alert."""
+    try:
+        letter = msgspec.json.decode(line, type=DeadLetter)
+    except (ValueError, RecursionError):
+        return DeadLetter(now, "", "this line is no dead letter", line.decode("utf-8", "replace"))
+    return decode_alert(msgspec.json.encode(letter.alert), letter.id, 0) or letter

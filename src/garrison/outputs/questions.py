@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Annotated
 
+from msgspec import Struct
+
 from garrison.ground.questions import Acknowledged, Question, Via, row, text_limit
 
 TEST_TIMEOUT_S = 8.0
@@ -21,5 +23,26 @@ class SendTestAlert(Question[Acknowledged], frozen=True):
 @row("test_own_output", Via.CALL, 2 * TEST_TIMEOUT_S)
 class SendOwnTestAlert(Question[Acknowledged], frozen=True):
     """`SendTestAlert` on its way to the node that has the output."""
+
+    output: Annotated[str, text_limit(128)]
+
+
+class QueuedLetters(Struct, frozen=True):
+    """The number of dead letters that get another try."""
+
+    letters: int
+
+
+@row("resend_dead_letters", Via.SOCKET)
+class ResendDeadLetters(Question[QueuedLetters], frozen=True):
+    """Send the dead letters of one output of `node`, or of the asked node, again."""
+
+    output: Annotated[str, text_limit(128)]
+    node: Annotated[str, text_limit(128)] = ""
+
+
+@row("resend_own_dead_letters", Via.CALL, 2 * TEST_TIMEOUT_S)
+class ResendOwnDeadLetters(Question[QueuedLetters], frozen=True):
+    """`ResendDeadLetters` on its way to the node that has the output."""
 
     output: Annotated[str, text_limit(128)]

@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
+from typing import TYPE_CHECKING
 
 from garrison.cluster.status.report import OutputStatus
 from garrison.config.home import Home
 from garrison.config.outputs.model import OutputConfig
+from garrison.config.outputs.stock import IndexerConfig
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import Refused, StoreError
@@ -22,6 +24,10 @@ from garrison.outputs.connection_client import DestinationConnection
 from garrison.outputs.delivery_serve import OutputDelivery
 from garrison.outputs.destination import BatchRefused, DestinationAway, OutputContext
 from garrison.outputs.questions import TEST_TIMEOUT_S
+from garrison.outputs.states.ports import StateSources
+
+if TYPE_CHECKING:
+    from garrison.outputs.states.sync import StateIndexSync
 
 END_TIMEOUT_S = 3.0
 """Time for a batch that is under way when its output ends. Half repeats more batches; twice delays a restart."""
@@ -31,13 +37,27 @@ END_TIMEOUT_S = 3.0
 class _RunningOutput:
     delivery: OutputDelivery
     stop: Stop
-    task: asyncio.Task[None]
+    tasks: list[asyncio.Task[None]]
+    states: StateIndexSync | None
+
+    def status(self) -> OutputStatus:
+        status = self.delivery.status()
+        return replace(status, problem=status.problem or self.states.problem) if self.states else status
 
 
 class OutputSet:
     """The outputs of one node. Without outputs it has no timer and opens no file."""
 
-    def __init__(self, home: Home, node_name: str, host_name: str, clock: Clock, entropy: Entropy) -> None:
+    def __init__(
+        self,
+        home: Home,
+        node_name: str,
+        host_name: str,
+        clock: Clock,
+        entropy: Entropy,
+        states: StateSources | None = None,
+    ) -> None:
+        self._states = states
         self._context = partial(
             OutputContext, home=home, node_name=node_name, host_name=host_name, clock=clock
         )
@@ -57,9 +77,19 @@ class OutputSet:
                 with suppress(StoreError):  # its first step tries again, and reports the error
                     await delivery.open()
                 stop, name = Stop(), f"output {config.name}"
-                task = start(keep_running(self._clock, delivery.run, stop, name=name), name=name)
-                self._running[config] = _RunningOutput(delivery, stop, task)
+                states = self._states_of(delivery.context)
+                runs = [delivery.run, states.run] if states else [delivery.run]
+                tasks = [start(keep_running(self._clock, run, stop, name=name), name=name) for run in runs]
+                self._running[config] = _RunningOutput(delivery, stop, tasks, states)
             return bool(ended or added)
+
+    def _states_of(self, context: OutputContext) -> StateIndexSync | None:
+        indexer = context.config.destination
+        if self._states is None or not (isinstance(indexer, IndexerConfig) and indexer.sends_states):
+            return None
+        from garrison.outputs.states.sync import StateIndexSync
+
+        return StateIndexSync(context, self._states)
 
     async def run(self, stop: Stop) -> None:
         """End all outputs after `stop`."""
@@ -70,7 +100,7 @@ class OutputSet:
 
     def statuses(self) -> tuple[OutputStatus, ...]:
         """Return the status of each output, by name."""
-        found = (each.delivery.status() for each in self._running.values())
+        found = (each.status() for each in self._running.values())
         return tuple(sorted(found, key=lambda status: status.name))
 
     def problems(self) -> list[str]:
@@ -81,16 +111,20 @@ class OutputSet:
             if each.problem
         ]
 
+    def named(self, name: str) -> OutputDelivery:
+        """Return the output with this name. Raises `Refused`."""
+        found = {config.name: each.delivery for config, each in self._running.items()}
+        if name not in found:
+            known = ", ".join(sorted(found)) or "none"
+            raise Refused(f"this node has no output '{printable(name, 80)}'; it has {known}", 1000)
+        return found[name]
+
     async def test(self, name: str) -> None:
         """Send a test alert past the filter and the waiting alerts.
 
         Raises `Refused` unless the destination accepts it.
         """
-        configs = {each.name: each for each in self._running}
-        if name not in configs:
-            known = ", ".join(sorted(configs)) or "none"
-            raise Refused(f"this node has no output '{printable(name, 80)}'; it has {known}", 1000)
-        context = self._context(config=configs[name])
+        context = self.named(name).context
         alert = trial_alert(name, context.node_name, context.host_name, self._clock.now().astimezone())
         connection = DestinationConnection(context, make_destination)
         try:
@@ -109,7 +143,7 @@ class OutputSet:
 async def _end(outputs: Sequence[_RunningOutput]) -> None:
     for output in outputs:
         output.stop.set()
-    if tasks := [output.task for output in outputs]:
+    if tasks := [task for output in outputs for task in output.tasks]:
         _, late = await asyncio.wait(tasks, timeout=END_TIMEOUT_S)
         for task in late:
             task.cancel()

@@ -3,13 +3,15 @@
 queue/outputs/NAME/cursor.json         the place before the first alert that is not delivered
 queue/outputs/NAME/checkpoint.json     a slightly older cursor, which is synced to the disk
 logs/outputs/NAME.dead.json            dead letters: {"timestamp":…,"id":…,"reason":…,"alert":{…}}
+logs/outputs/NAME.resend/SERIAL-OFFSET  dead letters that are sent again, from this offset on
 """
 
 from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from datetime import date, datetime
 from pathlib import Path
 from typing import Any
@@ -19,6 +21,7 @@ import msgspec
 from garrison.alerts.store import FOLDER_MODE, SystemDisk
 from garrison.ground.errors import StoreError
 from garrison.ground.files import make_folder, write_atomic
+from garrison.outputs.backlog import MAX_BATCH_BYTES
 from garrison.outputs.cursor import OutputCursor
 from garrison.outputs.destination import OutputContext
 from garrison.outputs.follow_load import FollowedFiles
@@ -47,6 +50,7 @@ class OutputStore:
         self._path = context.folder / "cursor.json"
         self._checkpoint = context.folder / "checkpoint.json"
         self.dead_letters = context.home.dead_letters / f"{context.config.name}.dead.json"
+        self._resend = context.home.dead_letters / f"{context.config.name}.resend"
         self.files = FollowedFiles(context.home.logs)
 
     def load(self) -> OutputCursor:
@@ -76,7 +80,7 @@ class OutputStore:
         """Append the letters, and sync them to the disk."""
         path = self.dead_letters
         make_folder(path.parent, FOLDER_MODE)
-        try:
+        with _store_errors(path):
             if path.exists() and path.stat().st_size > MAX_DEAD_BYTES:
                 path.replace(f"{path}.1")
             with os.fdopen(SystemDisk().open(path), "ab") as file:
@@ -85,8 +89,59 @@ class OutputStore:
                 file.write(msgspec.json.Encoder().encode_lines(letters))
                 file.flush()
                 os.fdatasync(file.fileno())
-        except OSError as error:
-            raise StoreError(str(path), error.strerror or str(error)) from error
+
+    def queue_dead_letters(self) -> int:
+        """Queue all dead letters for another try, and return their number."""
+        count = 0
+        with _store_errors(self._resend):
+            for path in filter(Path.exists, (Path(f"{self.dead_letters}.1"), self.dead_letters)):
+                make_folder(self._resend, FOLDER_MODE)
+                with path.open("rb") as file:
+                    count += sum(1 for _ in file)
+                serial, _ = max(self._queued(), default=(0, 0))
+                path.rename(self._resend / f"{serial + 1}-0")
+        return count
+
+    def queued_letters(self, count: int) -> list[bytes]:
+        """Return the lines of the next queued letters, at most `count`; none when all are sent."""
+        with _store_errors(self._resend):
+            for serial, offset in self._queued():
+                with (path := self._resend / f"{serial}-{offset}").open("rb") as file:
+                    file.seek(offset)
+                    lines: list[bytes] = []
+                    while (
+                        len(lines) < count
+                        and file.tell() - offset < MAX_BATCH_BYTES
+                        and (line := file.readline())
+                    ):
+                        lines.append(line)
+                if lines:
+                    return lines
+                path.unlink()
+        return []
+
+    def pass_letters(self, lines: Sequence[bytes]) -> None:
+        """Remove the first lines of `queued_letters` from the queue."""
+        with _store_errors(self._resend):
+            for serial, offset in self._queued()[:1]:
+                end = offset + sum(map(len, lines))
+                (self._resend / f"{serial}-{offset}").rename(self._resend / f"{serial}-{end}")
+
+    def _queued(self) -> list[tuple[int, int]]:
+        names = (path.name.partition("-") for path in self._resend.glob("*"))
+        return sorted(
+            (int(serial), int(offset))
+            for serial, _, offset in names
+            if serial.isdecimal() and offset.isdecimal()
+        )
+
+
+@contextmanager
+def _store_errors(path: Path) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise StoreError(str(path), error.strerror or str(error)) from error
 
 
 def _read_cursor(path: Path) -> OutputCursor | None:

@@ -107,12 +107,12 @@ class EventPipeline:
         """True while the outputs take more."""
         return self._outputs.has_room()
 
-    def offer_lines(self, sender: str, lines: Sequence[bytes], queue: str = "2") -> bool:
-        """As `offer`, for lines of a syslog sender (queue 2) or of the API. `sender` is their location."""
+    def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
+        """As `offer`, for lines of a syslog sender. `sender` is their location."""
         at = self._now()
         location = sender.encode()
         self._count_own(len(lines))
-        self._analyze([Arrival(queue, location, line, at) for line in lines])
+        self._analyze([Arrival("2", location, line, at) for line in lines])
         return self._after_batch()
 
     def offer_own(self, events: Sequence[Event]) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import shutil
 from collections.abc import Iterator
@@ -11,9 +12,16 @@ from typing import Any
 import httpx
 import pytest
 
+from garrison.hosts import tables
+from tests.hosts.lab import HostLab, row_event
+from tests.node.test_processes import enroll
 from tests.outputs.java.servers import opensearch
 from tests.outputs.lab import OutputLab, alert, indexer_section
+from tests.outputs.test_states import sync_of
+from tests.support.cluster import cluster
+from tests.support.peers.stock_agent import StockAgent
 from tests.support.ports import free_port
+from tests.vulnerabilities.lab import DEBIAN, A, B, deb, make_feed
 
 
 @pytest.fixture(scope="module")
@@ -126,3 +134,67 @@ def test_other_schemas(tmp_path: Path, peer: httpx.Client, schema: str, term: di
     with lab_of(tmp_path, peer, f"<schema>{schema}</schema>") as lab:
         assert not lab.deliver(alert(1)).problem
     assert search(peer, f"garrison-{schema}-*", query={"term": term})["hits"]["total"]["value"] == 1
+
+
+def test_the_state_indexes_follow_the_hosts(
+    tmp_path: Path, peer: httpx.Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("garrison.outputs.states.index_client.PAGE_DOCUMENTS", 2)
+    hotfixes = "wazuh-states-inventory-hotfixes-site"
+    findings = {"002": [{"vulnerability": {"id": "CVE-2024-6387"}}]}
+
+    def after_step(index: str, field: str) -> dict[str, int]:
+        lab.run(sync.step())
+        assert sync.problem == ""
+        found = search(
+            peer,
+            index,
+            query={"term": {"wazuh.cluster.name": "Site"}},
+            aggs={"a": {"terms": {"field": field, "size": 99}}},
+        )
+        return {each["key"]: each["doc_count"] for each in found["aggregations"]["a"]["buckets"]}
+
+    with HostLab(tmp_path) as hosts, lab_of(tmp_path, peer) as lab:
+        sync = sync_of(lab, findings)
+        for table in tables.INVENTORY_TABLES:
+            odd = {str: "日" * 300, int: -(2**62), float: 1e300}
+            hosts.put(2, table, **{name: odd[kind] for name, kind in table.columns.items()})
+        for name in "abcde":
+            hosts.put(1, tables.HOTFIXES, hotfix=name)
+        assert after_step("wazuh-states-*", "agent.name") == {"web001": 5, "web002": 14}
+        assert after_step("wazuh-states-vulnerabilities-*", "vulnerability.id") == {"CVE-2024-6387": 1}
+
+        shutil.rmtree(lab.home.output_state)
+        sync = sync_of(lab, {})  # a new master
+        hosts.delete(1, tables.HOTFIXES, hotfix="b")
+        hosts.apply(erased=[2])
+        assert after_step("wazuh-states-*", "agent.id") == {"001": 4}
+
+        peer.delete(f"/{hotfixes}").raise_for_status()
+        lab.run(lab.clock.advance(300))
+        assert after_step(hotfixes, "package.hotfix.name") == dict.fromkeys("acde", 1)
+
+
+def test_a_real_node_adds_and_deletes_findings(tmp_path: Path, peer: httpx.Client) -> None:
+    def cves() -> set[str]:
+        found = search(peer, "wazuh-states-vulnerabilities-*", query={"term": {"agent.name": agent.name}})
+        return {hit["_source"]["vulnerability"]["id"] for hit in found["hits"]["hits"]}
+
+    async def play() -> None:
+        stock = await StockAgent(agent).connect(nodes.agent_port, nodes["m1"].address)
+        await stock.hello()
+        old, new = deb("curl", "1-1"), deb("curl", "1-2")
+        stock.send(row_event(tables.OSINFO, **DEBIAN), row_event(tables.PACKAGES, **old))
+        await asyncio.to_thread(nodes.wait, lambda: cves() == {A, B})
+        stock.send(row_event(tables.PACKAGES, **new), row_event(tables.PACKAGES, is_deleted=True, **old))
+        await asyncio.to_thread(nodes.wait, lambda: cves() == {B})
+        stock.close()
+
+    with cluster(tmp_path, start=False) as nodes:
+        with (nodes["m1"].home / "etc/ossec.conf").open("a") as conf:
+            conf.write(f"<ossec_config>{indexer_section(str(peer.base_url))}</ossec_config>")
+        nodes.start()
+        assert nodes.garrison("m1", "feeds", "import", str(make_feed(tmp_path / "feed"))).returncode == 0
+        (agent,) = enroll(nodes, 1)
+        asyncio.run(play())
+        assert nodes.ask("m1", "status")["outputs"][0]["problem"] == ""

@@ -1,19 +1,24 @@
-"""Hands the events of `POST /events` to this node's analysis. Source: spec/api.md, POST /events."""
+"""Hands the events of `POST /events` and OTLP to this node's analysis. Source: spec/api.md, POST /events."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import asyncio
+from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from garrison.api.questions import IngestEvents
+from garrison.api.questions import IngestEvents, IngestLogs
 from garrison.fabric.dispatcher import handler
 from garrison.ground.clock import Clock
 from garrison.ground.errors import Refused
 from garrison.ground.limits.rate import WindowLimit
 from garrison.ground.questions import Acknowledged
+from garrison.pipeline.event_batch import MAX_EVENTS, Event
 
 MAX_UPLOADS_PER_MINUTE = 30
 """For all callers together, as in 4.x. Half refuses its clients; twice takes more of the analysis from the agents."""
+
+WRITTEN_WITHIN_S = 8.0
+"""Half makes callers repeat events that a busy node still writes; twice is longer than OTLP exporters wait."""
 
 
 class IngestPort(Protocol):
@@ -23,9 +28,15 @@ class IngestPort(Protocol):
         """True while it takes more events."""
         ...
 
-    def offer_lines(self, sender: str, lines: Sequence[bytes], queue: str) -> bool:
-        """Take all lines, with `sender` as their location."""
+    async def room(self) -> None:
+        """Return when it takes more events."""
+
+    def offer_own(self, events: Sequence[Event]) -> bool:
+        """Take all events."""
         ...
+
+    def after_written(self, callback: Callable[[], None]) -> None:
+        """Call back when all events so far are written."""
 
 
 class IngestAnswers:
@@ -35,14 +46,41 @@ class IngestAnswers:
         self._analysis = analysis
         self._clock = clock
         self._limit = WindowLimit(MAX_UPLOADS_PER_MINUTE)
+        self._is_stalled = False
+        """True until a late upload is written, so that its retries do not pile up."""
 
     @handler
     async def _ingest(self, asked: IngestEvents) -> Acknowledged:
-        if not self._analysis.has_room():
-            raise Refused("the analysis takes no events now; send them again later", 6005)
         if wait_s := self._limit.take("", self._clock.monotonic()):
             raise Refused(
                 f"a node takes {MAX_UPLOADS_PER_MINUTE} uploads a minute; wait {int(wait_s) + 1} s", 6005
             )
-        self._analysis.offer_lines("API-Webhook", [each.encode() for each in asked.events], queue="1")
+        return await self._ingest_logs(IngestLogs([("API-Webhook", text) for text in asked.events]))
+
+    @handler
+    async def _ingest_logs(self, asked: IngestLogs) -> Acknowledged:
+        if self._is_stalled or not self._analysis.has_room():
+            raise Refused("the analysis takes no events now; send them again later", 6005)
+        try:
+            async with asyncio.timeout(WRITTEN_WITHIN_S):
+                await self._write(asked.logs)
+        except TimeoutError:
+            self._is_stalled = True
+            self._analysis.after_written(self._resume)
+            raise Refused(
+                "the events are not written yet; send them again later, which may repeat them", 6005
+            ) from None
         return Acknowledged()
+
+    async def _write(self, logs: Sequence[tuple[str, str]]) -> None:
+        at, written = self._clock.now().timestamp(), asyncio.Event()
+        for first in range(0, len(logs), MAX_EVENTS):
+            await self._analysis.room()
+            batch = logs[first : first + MAX_EVENTS]
+            self._analysis.offer_own([("1", where.encode(), text.encode(), at, b"") for where, text in batch])
+            await asyncio.sleep(0)  # agents get their turn
+        self._analysis.after_written(written.set)
+        await written.wait()
+
+    def _resume(self) -> None:
+        self._is_stalled = False

@@ -134,7 +134,8 @@ class Application:
         others."""
         if found.is_open_locally and "authorization" not in head.headers and is_loopback(head.address):
             return COLLECTOR
-        if found.is_open_locally and head.headers.get("authorization", "").lower().startswith("basic "):
+        is_basic = head.headers.get("authorization", "").lower().startswith("basic ")
+        if is_basic and (found.is_open_locally or found.takes_basic):
             name, password = basic_credentials(head)
             return await self.api.accounts.checked_caller(name, password, head.address)
         return await self.api.accounts.caller(bearer_token(head))

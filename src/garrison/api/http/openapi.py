@@ -67,6 +67,8 @@ def _security(route: Route) -> list[Tree]:
     """The accepted authentication methods; an empty entry means that none is needed."""
     if is_log_in(route):
         return [{"basic": []}]
+    if route.takes_basic:
+        return [{"bearer": []}, {"basic": []}]
     return [{"bearer": []}, {"basic": []}, {}] if route.is_open_locally else [{"bearer": []}]
 
 

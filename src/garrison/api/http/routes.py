@@ -85,6 +85,9 @@ class Route:
     is_open_locally: bool = False
     """True when the node's own host needs no token, and others may use HTTP Basic."""
 
+    takes_basic: bool = False
+    """True when HTTP Basic may replace the token."""
+
     has_time_limit: bool = True
     """False for calls without a time limit."""
 

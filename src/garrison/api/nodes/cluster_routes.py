@@ -74,6 +74,14 @@ def cluster_routes() -> list[Route]:
             path=[NODE],
             query=[OUTPUT],
         ),
+        route(
+            "PUT /x/v1/nodes/{node_id}/resend-dead-letters",
+            WRITE,
+            "send the dead letters of an output again",
+            views.resend_dead_letters,
+            path=[NODE],
+            query=[OUTPUT],
+        ),
         *_placement_routes(),
     ]
 

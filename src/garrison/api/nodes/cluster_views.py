@@ -33,7 +33,7 @@ from garrison.cluster.questions.failover import (
 from garrison.cluster.questions.status import ListChanges, ShowClusterStatus, ShowMinutes
 from garrison.ground.errors import Refused
 from garrison.ground.questions import TABLE, A, Question, plain
-from garrison.outputs.questions import SendTestAlert
+from garrison.outputs.questions import ResendDeadLetters, SendTestAlert
 from garrison.shared.manifest import kind_of
 
 Answer = dict[str, Any]
@@ -148,6 +148,7 @@ async def version_diff(call: Call, api: Api) -> Answer:
 
 drain = node_command(DrainNode)
 undrain = node_command(UndrainNode)
+resend_dead_letters = node_command(ResendDeadLetters)
 test_output = node_command(SendTestAlert)
 promote = node_command(PromoteNode)
 step_down = cluster_command(StepDown, "cluster:restart")

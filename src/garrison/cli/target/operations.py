@@ -28,7 +28,7 @@ from garrison.cluster.questions.failover import (
 from garrison.cluster.questions.status import ListChanges, ShowClusterStatus
 from garrison.ground.errors import Refused
 from garrison.ground.questions import Document, Question, plain
-from garrison.outputs.questions import SendTestAlert
+from garrison.outputs.questions import ResendDeadLetters, SendTestAlert
 from garrison.rehearsal.orders import HuntTask, JobHeader, JobRequest, RehearsalTask
 from garrison.rehearsal.questions import ListJobs, ShowJob
 
@@ -60,10 +60,11 @@ def answer_through_api(api: CommandTarget, question: Question[Any]) -> Any:
             return api.call("PUT", "/x/v1/step-down")
         case Rebalance(dry_run, tolerance):
             return api.call("PUT", "/x/v1/rebalance", {"dry_run": dry_run, "tolerance": tolerance})
-        case SendTestAlert(output, node):
+        case SendTestAlert(output, node) | ResendDeadLetters(output, node):
             if not node:
                 raise Refused("name the node that sends with --node")
-            return api.call("PUT", f"/x/v1/nodes/{node}/test-output", {"output": output})
+            action = "test-output" if isinstance(question, SendTestAlert) else "resend-dead-letters"
+            return api.call("PUT", f"/x/v1/nodes/{node}/{action}", {"output": output})
         case ListJobs():
             return api.call("GET", "/x/v1/jobs", kind=_JobList).jobs
         case ShowJob(job, stop):

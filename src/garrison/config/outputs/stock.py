@@ -95,7 +95,7 @@ def read_syslog_output(section: Section) -> OutputConfig:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IndexerConfig:
-    """`<indexer>`. The login and `index_prefix` are ours; the day follows the prefix."""
+    """`<indexer>`. The login, `states` and `index_prefix` are ours; the day follows the prefix."""
 
     hosts: tuple[str, ...]
     index_prefix: str
@@ -103,6 +103,7 @@ class IndexerConfig:
     password: str = field(repr=False)
     api_key: str = field(repr=False)
     tls: TlsConfig | None
+    sends_states: bool
 
     @property
     def target(self) -> str:
@@ -133,6 +134,7 @@ def read_indexer(section: Section) -> OutputConfig | None:
         password=section.text("password", ""),
         api_key=section.text("api_key", ""),
         tls=read_tls(section),
+        sends_states=section.flag("states", schema == "wazuh"),
     )
     return replace(output_of(section, "indexer", "indexer", indexer, read_filter(section)), schema=schema)
 

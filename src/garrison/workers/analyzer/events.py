@@ -171,10 +171,10 @@ class AnalyzerEvents:
         self._send(batch)
         return len(events)
 
-    def offer_lines(self, sender: str, lines: Sequence[bytes], queue: str = "2") -> bool:
+    def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
         """See `EventPipeline`."""
         at, location = self._clock.now().timestamp(), sender.encode()
-        return self.offer_own([(queue, location, line, at, b"") for line in lines])
+        return self.offer_own([("2", location, line, at, b"") for line in lines])
 
     def offer_own(self, events: Sequence[Event]) -> bool:
         """See `EventPipeline`."""

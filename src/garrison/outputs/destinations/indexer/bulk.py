@@ -23,6 +23,7 @@ BULK_PATH = (
 )
 
 _STORED = (201, 409)  # 409: an earlier try stored this id
+_DELETED = (200, 404)
 _DOCUMENT_FAULTS = (
     "mapper_",
     "document_parsing_",
@@ -70,7 +71,8 @@ class _DocumentResult(msgspec.Struct, gc=False):
 
 
 class _BulkItem(msgspec.Struct, gc=False):
-    create: _DocumentResult
+    create: _DocumentResult | None = None
+    delete: _DocumentResult | None = None
 
 
 class _BulkAnswer(msgspec.Struct):
@@ -137,8 +139,9 @@ def receipt_of(answer: bytes, count: int) -> BatchReceipt:
             f"the answer confirms {len(items)} of {count} documents; check that the host is an indexer"
         )
     for index, item in enumerate(items):
-        status, error = item.create.status, item.create.error
-        if status in _STORED:
+        result = item.create or item.delete or _DocumentResult(0)
+        status, error = result.status, result.error
+        if status in (_STORED if item.create else _DELETED):
             continue
         if status == 400 and error is not None and error.is_about_document():
             refused[index] = str(error)

@@ -99,6 +99,14 @@ class IndexerDestination(Destination):
             raise BatchRefused("the errors of the batch do not fit into one answer")
         return bulk.receipt_of(answer.body, len(batch))
 
+    async def call(self, method: str, path: str, body: bytes, harmless: int) -> bytes | None:
+        """Return the body of the answer; None for the status `harmless`. Other failures raise `DestinationAway`."""
+        assert self._http is not None
+        answer = await self._http.request(method, self._host + path, body)
+        if answer.status not in (200, harmless):
+            raise self._failure(answer)
+        return answer.body if answer.status == 200 else None
+
     def _failure(self, answer: DestinationAnswer) -> DestinationAway:
         if answer.status == 401 and not (self._config.username or self._config.api_key):
             remedy = "set <username> and <password>, because the keystore of 4.x is not read"

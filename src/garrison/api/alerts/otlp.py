@@ -1,0 +1,120 @@
+"""The logs of an OTLP/HTTP request as events, and the answer. Pure.
+
+    {"otlp":{"body":"...","severity_text":"WARN","attributes":{...},"resource":{"service.name":"shop"},...}}
+
+That is the JSON form of a record. A body that is a text is by default the event itself, so that all decoders work.
+Source: https://opentelemetry.io/docs/specs/otlp/
+"""
+
+from __future__ import annotations
+
+import gzip
+import io
+import re
+import zlib
+from collections.abc import Iterable
+from typing import Any
+
+import orjson
+from google.protobuf.message import DecodeError
+from opentelemetry.proto.collector.logs.v1 import logs_service_pb2 as service
+from opentelemetry.proto.common.v1.common_pb2 import AnyValue, KeyValue
+from opentelemetry.proto.logs.v1.logs_pb2 import LogRecord
+
+from garrison.api.http.errors import failure
+from garrison.api.questions import MAX_EVENT_BYTES, MAX_OTLP_BYTES, MAX_OTLP_RECORDS
+
+MAX_TEXT_BYTES = 8 * MAX_OTLP_BYTES
+"""The events of one request, in which the resource repeats. Half refuses large batches of Kubernetes; twice takes more
+memory."""
+
+_NO_NAME = re.compile(r"[^\w.-]", re.ASCII)
+
+
+def decode_logs(body: bytes, *, as_json: bool) -> tuple[list[tuple[str, str]], int]:
+    """Return location and text of each record, and the number of records that are too long. Errors 400 and 413."""
+    logs: list[tuple[str, str]] = []
+    rejected = text_bytes = 0
+    for group in _request(body).resource_logs:
+        resource = _members(group.resource.attributes)
+        names = (str(resource.get(name, "-"))[:100] for name in ("host.name", "service.name"))
+        location = "/".join(["otlp", *(_NO_NAME.sub("_", name) for name in names)])
+        for scope in group.scope_logs:
+            for record in scope.log_records:
+                plain = b"" if as_json else record.body.string_value.rstrip("\r\n").encode()
+                text = plain or _json_form(record, scope.scope.name, resource)
+                text_bytes += len(text)
+                if text_bytes > MAX_TEXT_BYTES or len(logs) + rejected >= MAX_OTLP_RECORDS:
+                    limit = f"{MAX_OTLP_RECORDS} records and {MAX_TEXT_BYTES} bytes of events"
+                    raise failure(1012, f"a request has at most {limit}; send smaller batches", status=413)
+                if len(text) > MAX_EVENT_BYTES:
+                    rejected += 1
+                else:
+                    logs.append((location, text.decode()))
+    return logs, rejected
+
+
+def encode_answer(rejected: int) -> bytes:
+    """Return the answer to a request whose other records are written."""
+    answer = service.ExportLogsServiceResponse()
+    if rejected:
+        answer.partial_success.rejected_log_records = rejected
+        answer.partial_success.error_message = f"an event has at most {MAX_EVENT_BYTES} bytes"
+    return bytes(answer.SerializeToString())
+
+
+def _request(body: bytes) -> service.ExportLogsServiceRequest:
+    request = service.ExportLogsServiceRequest()
+    try:
+        if body.startswith(b"\x1f\x8b"):  # gzip; no protobuf message begins with this byte
+            body = gzip.GzipFile(fileobj=io.BytesIO(body)).read(MAX_OTLP_BYTES + 1)
+        if len(body) > MAX_OTLP_BYTES:
+            raise failure(
+                1012, f"the unpacked body has over {MAX_OTLP_BYTES} bytes; send smaller batches", status=413
+            )
+        request.ParseFromString(body)
+    except (DecodeError, OSError, EOFError, zlib.error) as error:
+        raise failure(
+            1012, "the body is no ExportLogsServiceRequest in protobuf, plain or with gzip"
+        ) from error
+    return request
+
+
+def _json_form(record: LogRecord, scope: str, resource: dict[str, Any]) -> bytes:
+    members = {
+        "severity_text": record.severity_text,
+        "severity_number": record.severity_number,
+        "event_name": record.event_name,
+        "time_unix_nano": str(record.time_unix_nano or ""),
+        "trace_id": record.trace_id.hex(),
+        "span_id": record.span_id.hex(),
+        "scope": scope,
+        "attributes": _members(record.attributes),
+        "resource": resource,
+    }
+    given = {name: value for name, value in members.items() if value}
+    return orjson.dumps({"otlp": {"body": _value(record.body), **given}})
+
+
+def _members(pairs: Iterable[KeyValue]) -> dict[str, Any]:
+    return {pair.key: _value(pair.value) for pair in pairs}
+
+
+def _value(value: AnyValue) -> Any:
+    """The value for JSON. The protobuf library bounds the depth."""
+    match value.WhichOneof("value"):
+        case "string_value":
+            return value.string_value
+        case "bool_value":
+            return value.bool_value
+        case "int_value":
+            return value.int_value
+        case "double_value":
+            return value.double_value
+        case "kvlist_value":
+            return _members(value.kvlist_value.values)
+        case "array_value":
+            return [_value(each) for each in value.array_value.values]
+        case "bytes_value":
+            return value.bytes_value.decode("utf-8", "backslashreplace")
+    return None

@@ -1,0 +1,1 @@
+"""The present inventory and vulnerabilities of all hosts in the indexes `wazuh-states-*`."""

@@ -1,0 +1,108 @@
+"""Makes the documents of one agent in one index equal to the wanted ones.
+
+A document's id is a digest of its content. So the ids in the index tell which documents to add and which to delete,
+and any node can repeat this at any time.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Awaitable, Callable, Iterable
+from typing import Any, TypeVar
+
+import msgspec
+
+from garrison.outputs.destination import DestinationAway
+from garrison.outputs.destinations.indexer import bulk
+from garrison.outputs.states.indexes import StateDocument, StateIndex
+
+PAGE_DOCUMENTS = 1000
+"""Documents in one request or answer. Half needs twice the requests; twice makes those with long texts large."""
+
+MAX_PAGES = 1000
+"""Half may not list a host with very many rows; twice lets a broken indexer take more memory."""
+
+IndexerCall = Callable[[str, str, bytes, int], Awaitable[bytes | None]]
+"""See `IndexerDestination.call`."""
+
+_Answer = TypeVar("_Answer")
+_IDS = "filter_path=_scroll_id,_shards.failed,timed_out,hits.hits._id"
+
+
+class _IdPage(msgspec.Struct, rename={"scroll": "_scroll_id", "shards": "_shards"}):
+    scroll: str
+    shards: dict[str, int]
+    timed_out: bool
+    hits: dict[str, list[dict[str, str]]] = {}
+
+
+def with_ids(agent: str, documents: Iterable[StateDocument]) -> dict[str, bytes]:
+    """Return the documents as JSON, by id."""
+    texts = map(msgspec.json.encode, documents)
+    return {f"{agent}_{hashlib.blake2b(text, digest_size=16).hexdigest()}": text for text in texts}
+
+
+class StateIndexClient:
+    """One index. All methods raise `DestinationAway`."""
+
+    def __init__(self, call: IndexerCall, index: StateIndex, cluster: str) -> None:
+        self._call = call
+        self._index = index
+        self._path = f"/wazuh-states-{index.name}-{cluster.lower()}"
+
+    async def open(self) -> str:
+        """Return the UUID of the index, which is created if needed. All earlier changes are visible afterwards."""
+        if await self._call("POST", f"{self._path}/_refresh", b"", 404) is None:
+            template = msgspec.json.encode(self._index.template())
+            await self._call("PUT", f"/_template/garrison-states-{self._index.name}", template, 0)
+            await self._call("PUT", self._path, b"", 0)
+        found = await self._ask("GET", f"{self._path}/_settings/index.uuid", None, dict[str, Any])
+        match list(found.values()):
+            case [{"settings": {"index": {"uuid": str(uuid)}}}]:
+                return uuid[:64]
+        raise DestinationAway(f"{self._path[1:]} is no single index")
+
+    async def replace(self, agent: str, wanted: dict[str, bytes]) -> list[str]:
+        """Return the reason for each document that the index refuses. Call it once for an agent after each `open`."""
+        present, quote = await self._ids(agent), msgspec.json.encode
+        actions = [
+            b'{"create":{"_id":%b}}\n%b\n' % (quote(each), wanted[each]) for each in wanted.keys() - present
+        ]
+        actions += [b'{"delete":{"_id":%b}}\n' % quote(each) for each in present - wanted.keys()]
+        refused: list[str] = []
+        while page := actions[:PAGE_DOCUMENTS]:
+            answer = await self._call("POST", self._path + bulk.BULK_PATH, b"".join(page), 0)
+            receipt = bulk.receipt_of(answer or b"", len(page))
+            refused += receipt.refused.values()
+            del actions[: receipt.done]
+        return refused
+
+    async def _ids(self, agent: str) -> set[str]:
+        found: set[str] = set()
+        path = f"{self._path}/_search"
+        body = {
+            "size": PAGE_DOCUMENTS,
+            "_source": False,
+            "sort": "_doc",
+            "query": {"term": {"agent.id": agent}},
+        }
+        for _ in range(MAX_PAGES):
+            page = await self._ask("POST", f"{path}?scroll=1m&{_IDS}", body, _IdPage)
+            hits = page.hits.get("hits", [])[:PAGE_DOCUMENTS]
+            found.update(hit.get("_id", "")[:512] for hit in hits)
+            path, body = "/_search/scroll", {"scroll_id": page.scroll}
+            if page.timed_out or page.shards.get("failed"):
+                break
+            if len(hits) < PAGE_DOCUMENTS:
+                await self._call("DELETE", path, msgspec.json.encode(body), 404)
+                return found
+        raise DestinationAway(f"{self._path[1:]} did not list all documents of agent {agent}")
+
+    async def _ask(self, method: str, path: str, body: object, kind: type[_Answer]) -> _Answer:
+        answer = await self._call(method, path, msgspec.json.encode(body) if body else b"", 0)
+        try:
+            return msgspec.json.decode(answer or b"", type=kind)
+        except (ValueError, RecursionError):
+            raise DestinationAway(
+                "the answer has an unknown form; check that the host is an indexer"
+            ) from None

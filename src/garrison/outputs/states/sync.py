@@ -1,0 +1,180 @@
+"""Keeps the indexes `wazuh-states-*` of one indexer equal to the cluster's host states.
+
+Each agent has a revision for each index. `queue/outputs/NAME/states.json` has the revisions that this node sent. The
+file only saves work: without it, or after the index was deleted, all agents are compared again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections.abc import Iterable, Mapping
+from functools import partial
+from typing import Any
+
+import msgspec
+
+from garrison.ground.errors import GarrisonError
+from garrison.ground.files import make_folder, write_atomic
+from garrison.ground.tasks import Stop, pause
+from garrison.hosts.reader_load import read_hosts
+from garrison.hosts.schema import store_path
+from garrison.hosts.tables import Cell
+from garrison.outputs.catalog import make_destination
+from garrison.outputs.connection_client import DestinationConnection
+from garrison.outputs.destination import OutputContext
+from garrison.outputs.states.index_client import StateIndexClient, with_ids
+from garrison.outputs.states.indexes import INVENTORY_INDEXES, VULNERABILITY_INDEX, StateIndex
+from garrison.outputs.states.ports import StateSources
+
+log = logging.getLogger(__name__)
+
+ROUND_EVERY_S = 10.0
+"""Half refreshes busy indexes twice as often; twice shows changes later."""
+
+CHECK_EVERY_S = 300.0
+"""Interval of looking for deleted indexes and of saving the revisions. Half asks an idle indexer more often; twice
+leaves a deleted index empty for longer."""
+
+_INDEXES = (*INVENTORY_INDEXES, VULNERABILITY_INDEX)
+
+
+class _SentRevisions(msgspec.Struct):
+    uuid: str = ""
+    agents: dict[str, str] = {}
+
+
+class StateIndexSync:
+    """The state indexes of one `<indexer>`. It has a connection of its own, so that it delays no alert."""
+
+    def __init__(self, context: OutputContext, sources: StateSources) -> None:
+        self._context = context
+        self._sources = sources
+        self._connection = DestinationConnection(context, make_destination)
+        self._read_hosts = partial(read_hosts, store_path(context.home.root))
+        self._path = context.folder / "states.json"
+        self._sent: dict[str, _SentRevisions] = {}
+        self._revisions: dict[str, dict[str, str]] = {index.table.name: {} for index in INVENTORY_INDEXES}
+        self._moment = 0
+        self._checked_at = -math.inf
+        self._failure = ""
+        self._refusals: dict[tuple[str, str], str] = {}
+
+    @property
+    def problem(self) -> str:
+        """The text for operators; empty while all is well."""
+        return self._failure or next(iter(self._refusals.values()), "")
+
+    async def run(self, stop: Stop) -> None:
+        """Send changes until `stop`."""
+        while await pause(self._context.clock, ROUND_EVERY_S, stop):
+            await self.step()
+
+    async def step(self) -> None:
+        """Send all changes since the last step, if this node is the sender."""
+        try:
+            if self._sources.is_sender():
+                await self._send_all()
+            else:
+                self._refusals.clear()
+                self._sent = {}
+            self._failure = ""
+        except GarrisonError as error:
+            failure = self._connection.masked(f"wazuh-states-* are not renewed: {error}")
+            if not self._failure:
+                log.warning("Output '%s': %s", self._context.config.name, failure)
+            self._failure = failure
+        finally:
+            await self._connection.close()
+
+    async def _send_all(self) -> None:
+        now = self._context.clock.monotonic()
+        is_check = now - self._checked_at >= CHECK_EVERY_S
+        self._sent = self._sent or await asyncio.to_thread(self._load)
+        await asyncio.to_thread(self._read_revisions, is_check)
+        if not any(self._revisions.values()):
+            return
+        for index in INVENTORY_INDEXES:
+            await self._send(index, self._revisions[index.table.name], is_check)
+        if (found := await self._sources.finding_revisions()) is not None:
+            # Hosts without findings count too, because another master may have sent some.
+            hosts = dict.fromkeys(self._revisions[VULNERABILITY_INDEX.table.name], "")
+            await self._send(VULNERABILITY_INDEX, {**hosts, **found}, is_check)
+        if is_check:
+            self._checked_at = now
+            await asyncio.to_thread(self._save)
+
+    async def _send(self, index: StateIndex, revisions: Mapping[str, str], is_check: bool) -> None:
+        sent = self._sent[index.name]
+        if revisions == sent.agents and sent.uuid and not is_check:
+            return
+        client = StateIndexClient(self._call, index, self._sources.cluster)
+        if (uuid := await client.open()) != sent.uuid:
+            sent.uuid, sent.agents = uuid, {}
+        for agent in sorted({agent for agent, _ in revisions.items() ^ sent.agents.items()}):
+            if not self._sources.is_sender():
+                return
+            findings = await self._sources.findings(agent) if index is VULNERABILITY_INDEX else None
+            about = {
+                "agent_id": agent,
+                "wazuh_cluster_name": self._sources.cluster,
+                **self._sources.agent_cells(agent),
+            }
+            wanted = await asyncio.to_thread(self._documents, index, agent, about, findings)
+            self._refusals.pop((index.name, agent), None)
+            if refused := await client.replace(agent, wanted):
+                text = f"wazuh-states-{index.name} refused {len(refused)} documents of agent {agent}: {refused[0]}"
+                self._refusals[index.name, agent] = self._connection.masked(text)
+            if agent in revisions:
+                sent.agents[agent] = revisions[agent]
+            else:
+                del sent.agents[agent]
+
+    async def _call(self, method: str, path: str, body: bytes, harmless: int) -> bytes | None:
+        async with self._connection.started() as indexer:
+            # A thread has imported it by now; the import of httpx would hold up the node.
+            from garrison.outputs.destinations.indexer.client import IndexerDestination
+
+            assert isinstance(indexer, IndexerDestination)
+            return await indexer.call(method, path, body, harmless)
+
+    # -- in a thread
+
+    def _read_revisions(self, is_check: bool) -> None:
+        """Follow the store's feed. A check reads it from its start, because a restore may have replaced the store."""
+        with self._read_hosts() as hosts:
+            tables = [index.table for index in INVENTORY_INDEXES]
+            changed = hosts.changed_tables(tables, 0 if is_check else self._moment)
+            self._moment = hosts.moment
+        if is_check:
+            self._revisions = {table.name: {} for table in tables}
+        for each in changed:
+            self._revisions[each.table.name][f"{each.agent:03}"] = str(each.changed)
+
+    def _documents(
+        self,
+        index: StateIndex,
+        agent: str,
+        about: Mapping[str, Cell],
+        findings: Iterable[Mapping[str, Any]] | None,
+    ) -> dict[str, bytes]:
+        with self._read_hosts() as hosts:
+            rows = [index.document({**row.cells, **about}) for row in hosts.rows(index.table, [int(agent)])]
+        if findings is None:
+            return with_ids(agent, rows)
+        host = rows[0] if rows else index.document(about)
+        return with_ids(agent, ({**host, **finding} for finding in findings))
+
+    def _load(self) -> dict[str, _SentRevisions]:
+        try:
+            saved = msgspec.json.decode(self._path.read_bytes(), type=dict[str, _SentRevisions])
+        except (OSError, ValueError):  # all agents are compared then
+            saved = {}
+        # Findings can return to an earlier revision, after another master has sent a later one.
+        saved.pop(VULNERABILITY_INDEX.name, None)
+        return {index.name: saved.get(index.name) or _SentRevisions() for index in _INDEXES}
+
+    def _save(self) -> None:
+        make_folder(self._path.parent)
+        write_atomic(self._path, msgspec.json.encode(self._sent), durable=False)
