@@ -13,13 +13,14 @@ COMPILED ?= $(RELEASES)
 REVISION ?= $(shell git rev-list --count HEAD 2>/dev/null || echo 1)
 
 .PHONY: wheels debs packages test-packages
-.PHONY: help demo test test-peers chaos losses check format deps lock clean bench-analysis bench-sigma bench-history compiled test-compiled bench-compiled
+.PHONY: help demo test test-upgrade test-peers chaos losses check format deps lock clean bench-analysis bench-sigma bench-history compiled test-compiled bench-compiled
 
 help:
 	@echo "make demo          three managers, agents, alerts, a failover: narrated, ends by itself"
 	@echo "make demo KEEP=1   the same, and stays up to be explored"
 	@echo "make test          all tests"
 	@echo "make test-peers    the outputs against a real OpenSearch and a real Kafka; needs Java 17 and Maven"
+	@echo "make test-upgrade  three nodes of the previous release are upgraded, and one goes back; needs the git history"
 	@echo "make chaos         thousands of simulated clusters, then a real one under every fault: a table of outages"
 	@echo "make losses        a node under every fault with 500 numbered lines a second: a table of what is lost (as root)"
 	@echo "make check         format, lint, strict types, then all tests"
@@ -45,6 +46,9 @@ test: .venv/.installed
 
 test-peers: .venv/.installed
 	@GARRISON_JAVA_PEERS=1 $(PYTHON) -m pytest -rs --timeout 1800 tests/outputs/java
+
+test-upgrade: .venv/.installed
+	@GARRISON_WHOLE_UPGRADE=1 $(PYTHON) -m pytest -rs tests/node/cluster/test_previous_release.py
 
 chaos: .venv/.installed
 	@$(PYTHON) -m tests.simulation --runs $(SIMULATIONS)

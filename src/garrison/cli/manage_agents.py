@@ -18,7 +18,7 @@ from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import NotRunning, ask, find_home
 from garrison.cluster.questions.agents import AddAgent, ListAgents, RemoveAgent, ReplaceAfter, ShowKeyLine
 from garrison.ground import version
-from garrison.ground.errors import Refused
+from garrison.ground.errors import Refused, error_text
 from garrison.ground.questions import A, Question
 
 TOOL = "manage_agents"
@@ -225,7 +225,7 @@ def _bulk(options: ManageOptions, home: Path) -> int:
     try:
         lines = Path(options.bulk).read_text("utf-8").splitlines()
     except (OSError, UnicodeDecodeError) as error:
-        print(f"** Could not open file {options.bulk}: {error}")
+        print(f"** Could not open file {options.bulk}: {error_text(error).removeprefix(f'{options.bulk}: ')}")
         return 1
     status = 0
     for number, line in enumerate(lines, 1):

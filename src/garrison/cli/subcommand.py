@@ -83,8 +83,11 @@ class CommandParser(argparse.ArgumentParser):
         self.load()
         words = list(sys.argv[1:] if args is None else args)
         if subcommands_of(self):
-            if words[:1] == ["help"]:
-                words = [*words[1:], "--help"]
+            first = 0
+            while first < len(words) and words[first].startswith("--"):  # such as --home and its value
+                first += 1 if "=" in words[first] else 2
+            if words[first : first + 1] == ["help"]:
+                words = [*words[first + 1 :], "--help"]
             elif not words and any(action.required for action in self._actions):
                 self.exit(2, self.format_help())
         options, unknown = super().parse_known_args(words, namespace)

@@ -92,13 +92,17 @@ def test_both_ways_print_the_same(line: str, text: str) -> None:
     assert text in said(line) == said(f"--context near {line}")
 
 
-def test_a_drain_and_a_hunt_are_followed_over_https(tmp_path: Path) -> None:
+def test_a_drain_and_jobs_are_followed_over_https(tmp_path: Path) -> None:
     assert "may be stopped" in said("cluster drain m1 --force")
     assert "drained" in said("cluster status", 2)
     assert "takes agents again" in said("cluster undrain m1")
     assert "tolerance_percent" in said("cluster rebalance --dry-run --json")
     (tmp_path / "list").write_text("203.0.113.9")
     assert "Failed password" in said(f"hunt {tmp_path}/list", 1)
+    rule = '<rule id="100001" level="15"><match>Failed</match><description>x</description></rule>'
+    (tmp_path / "new.xml").write_text(f'<group name="own,">{rule}</group>')
+    for job in ("quiet", f"rehearse --rules {tmp_path}/new.xml --max-alerts-per-day 9"):
+        assert json.loads(said(f"{job} --json"))["state"] == "done"
     assert "run it on a node" in said("cluster rotate-key", 1)
 
 

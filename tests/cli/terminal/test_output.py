@@ -19,7 +19,7 @@ Capture = pytest.CaptureFixture[str]
     ("line", "status", "text"),
     [
         ("help", 0, "usage: garrison [-h]"),
-        ("help cluster drain", 0, "the node to empty"),
+        ("--context a help cluster drain", 0, "the node to empty"),
         ("cluster config help push", 0, "usage: garrison cluster config push"),
         ("cluster", 2, "make the named candidate the master"),
         ("clsuter", 2, "did you mean 'cluster'?"),

@@ -13,7 +13,7 @@ from pathlib import Path
 from garrison.cli.backup.former_config import STOCK_FOLDERS, FormerConfig
 from garrison.config.load import load_text
 from garrison.config.xml import decode_xml
-from garrison.ground.errors import ConfigError, StoreError
+from garrison.ground.errors import ConfigError, StoreError, error_text
 from garrison.registry.takeover_store import Takeover, keys_text
 from garrison.ruleset import FOLDER, FORMER_NAMES
 from garrison.shared.local_store import LocalStore
@@ -130,7 +130,7 @@ def _rows_of(database: Path) -> list[tuple[str, str, list[str]]]:
                     for identity, name, groups in rows
                 ]
     except (sqlite3.Error, OSError) as error:
-        raise StoreError(str(database), f"the groups cannot be read: {error}") from error
+        raise StoreError(str(database), f"the groups cannot be read: {error_text(error)}") from error
 
 
 def _split(text: str) -> list[str]:

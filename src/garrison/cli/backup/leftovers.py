@@ -45,7 +45,7 @@ def leftovers(source: Path, taken: Collection[str]) -> dict[str, list[str]]:
             reason = REASONS.get(path, inherited)
             if path in taken:
                 continue
-            if not os.access(place, os.R_OK):
+            if not os.access(place, os.R_OK, effective_ids=True):
                 yield path, "it cannot be read: a broken link, or the import needs root"
             elif not place.is_dir():
                 is_generated = name in ("merged.mg", "ar.conf") or name.endswith(".cdb")

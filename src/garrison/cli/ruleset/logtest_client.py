@@ -17,7 +17,7 @@ from garrison.alerts.json_text import encode_json
 from garrison.alerts.record import Context
 from garrison.analysis.program import Program
 from garrison.config.model import RuleTestConfig
-from garrison.ground.errors import GarrisonError
+from garrison.ground.errors import GarrisonError, error_text
 from garrison.ground.unix_path import short_socket_path
 from garrison.pipeline import logtest
 
@@ -83,7 +83,7 @@ class NodeLogTest:
                 )
                 return reply
         except (OSError, ValueError) as error:
-            raise NodeUnavailable(f"no answer at {self._path}: {error}") from error
+            raise NodeUnavailable(f"no answer at {self._path}: {error_text(error)}") from error
 
 
 def _read(link: socket.socket, size: int) -> bytes:

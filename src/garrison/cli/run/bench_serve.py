@@ -38,7 +38,7 @@ from garrison.bench.scenarios import (
     throughput,
 )
 from garrison.cli.subcommand import Subcommand, add_subcommands
-from garrison.ground.errors import GarrisonError, Refused
+from garrison.ground.errors import GarrisonError, Refused, error_text
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -303,7 +303,7 @@ def run(options: argparse.Namespace) -> int:
         bench_options.check(wanted)
         result = _measure(options, wanted)
     except (GarrisonError, OSError) as error:
-        print(f"garrison bench: {error}", file=sys.stderr)
+        print(f"garrison bench: {error_text(error)}", file=sys.stderr)
         return 2
     except KeyboardInterrupt:
         print("garrison bench: interrupted", file=sys.stderr)

@@ -88,7 +88,7 @@ def find_home(argument: str | None = None) -> Path:
     if (stored := load_contexts()).current:
         # With a remote context, a command on files must not reach the package's node unasked.
         return Path(stored.named(stored.current).home or Path.cwd())
-    if os.access("etc/ossec.conf", os.F_OK):
+    if os.access("etc/ossec.conf", os.F_OK, effective_ids=True):
         return Path.cwd()
     return next(filter(Path.is_dir, PACKAGED_HOMES), Path.cwd())
 

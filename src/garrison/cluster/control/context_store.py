@@ -51,7 +51,8 @@ def contexts_path() -> Path:
 def load_contexts() -> ContextFile:
     """Return the user's contexts, or none without a file. `StoreError` for a damaged or newer file."""
     path = contexts_path()
-    if not os.access(path, os.F_OK):  # also in the closed folder of another user, as after sudo
+    # The folder may be closed, as after sudo. Effective ids include the capability of root's packaged commands.
+    if not os.access(path, os.F_OK, effective_ids=True):
         return ContextFile()
     try:
         found = decode(path.read_bytes(), ContextFile)
