@@ -54,6 +54,11 @@ PAGES = (
     "/rules/lists",
     "/rules/files",
     EDITED,
+    *(f"/vulnerabilities{page}" for page in ("", "/hosts", "/updates", "/trend", "/decisions", "/feeds")),
+    *(
+        f"/vulnerabilities/{page}"
+        for page in ("hosts/001", "cves/CVE-2026-0001", "hosts/001/cves/CVE-2026-0001")
+    ),
     "/failover",
     "/drift?all=yes",
     "/drift/file?node=node01&file=etc/rules/a.xml",
@@ -79,6 +84,7 @@ def fill(lab: Lab, word: str) -> PlayedApi:
         **_access(word),
         **_hosts(word),
     }
+    answers |= _vulnerabilities(word)
     api.answers |= {
         key: answer_of(json.dumps({"data": data, "error": 0}).encode()) for key, data in answers.items()
     }
@@ -239,6 +245,29 @@ def _alerts(word: str) -> dict[str, Any]:
         "GET /x/v1/events/count": {**GROUPED, "groups": [{**GROUPED["groups"][0], "values": [word, word]}]},
         "GET /x/v1/alerts/histogram": {**COUNTED, "rules": rules, "agents": agents},
     }
+
+
+def _vulnerabilities(word: str) -> dict[str, Any]:
+    """One item has the members of all reports."""
+    texts = ("cve title vector kev published agent agent_name release package source version fixed_version note record "
+             "reference reason worst_cve source_version channel kernel id who group until name date signer day")  # fmt: skip
+    counts = ("cvss epss hosts hosts_with_fix findings exploited fixable critical high medium low untriaged hosts_affected "
+              "hosts_not_judged hosts_missing decided records skipped since_first_scan decides is_old is_expired")  # fmt: skip
+    item: dict[str, Any] = {
+        **dict.fromkeys(texts.split(), word),
+        **dict.fromkeys(counts.split(), 1),
+        **dict.fromkeys("since at feed_built built imported inventory_changed".split(), AT),
+        **{name: [word] for name in ("packages", "not_judged", "problems")},
+        **{"severity": "High", "verdict": "affected", "kind": "accepted", "decision": None},
+    }
+    items = [item, {**item, "decision": item}]
+    answers = {
+        **dict.fromkeys(("", "/findings", "/hosts", "/updates", "/decisions"), listed(*items, feed_built=AT)),
+        **dict.fromkeys(("/summary", "/trend", "/feeds"), item | {"days": items, "sources": items}),
+        "/hosts/001/cves/CVE-2026-0001": item
+        | {"packages": [item | {"records": items, "finding": each} for each in items]},
+    }
+    return {f"GET /x/v1/vulnerabilities{path}": data for path, data in answers.items()}
 
 
 def _access(word: str) -> dict[str, Any]:

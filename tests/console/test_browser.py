@@ -17,7 +17,7 @@ from tests.support.console.browser import barriers, browser, visitor
 
 PAGES = (
     "/", "/nodes", "/nodes/m1", "/agents", "/agents/001", "/enroll", "/groups", "/groups/web", "/alerts", "/rules",
-    "/rules/files", "/logtest", "/failover", "/drift", "/journal", "/account",
+    "/rules/files", "/logtest", "/vulnerabilities", "/failover", "/drift", "/journal", "/account",
     "/files/versions?file=etc/shared/web/agent.conf",
 )  # fmt: skip
 MAX_TABS = 90

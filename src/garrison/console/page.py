@@ -60,6 +60,17 @@ def page_route(line: str, handler: Handler) -> PageRoute:
     return PageRoute(method, re.compile("/".join(parts)), handler)
 
 
+def own_path(path: str) -> str:
+    """Return the path if it belongs to this console, else the first page."""
+    good = (
+        path.startswith("/")
+        and not path.startswith(("//", "/\\"))
+        and path.isprintable()
+        and len(path) < 4000
+    )
+    return path if good else "/"
+
+
 class PageRouter:
     """Finds the handler of a path."""
 

@@ -12,6 +12,7 @@ from garrison.console.pages import (
     lost_agents,
     troubleshooting,
     versions,
+    vulnerabilities,
 )
 from garrison.console.pages.access import account, roles, users
 from garrison.console.pages.cluster import drift, failover, journal, nodes, overview
@@ -43,6 +44,7 @@ def all_page_routes() -> tuple[PageRoute, ...]:
         *rules.routes(),
         *logtest.routes(),
         *versions.routes(),
+        *vulnerabilities.routes(),
         *roles.routes(),
         *users.routes(),
     )
