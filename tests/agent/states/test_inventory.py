@@ -102,12 +102,14 @@ def test_apk_packages_name_their_origin() -> None:
 
 def test_python_and_npm_packages(tmp_path: Path) -> None:
     write(
-        tmp_path / "usr/lib/python3/dist-packages/a-1.dist-info/METADATA", "Name: a\nVersion: 1\n\nName: text"
+        tmp_path / "home/eve/.local/lib/python3.11/site-packages/a-1.dist-info/METADATA",
+        "Name: a\nVersion: 1\n\nName: text",
     )
+    write(tmp_path / "usr/lib/python3/dist-packages/d.egg-info", "Name: of-dpkg\nVersion: 1")
     write(tmp_path / "usr/local/lib/node_modules/@s/b/package.json", '{"name":"@s/b","version":"2"}')
     assert [(row["format"], row["name"]) for row in software_load.read_packages(tmp_path)] == [
-        ("pypi", "a"),
         ("npm", "@s/b"),
+        ("pypi", "a"),
     ]
 
 

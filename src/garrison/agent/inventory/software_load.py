@@ -5,8 +5,9 @@ from __future__ import annotations
 import contextlib
 import glob
 import hashlib
+import os
 from collections.abc import Iterator
-from itertools import chain, islice
+from itertools import chain, filterfalse, islice
 from pathlib import Path
 from typing import Any
 
@@ -23,13 +24,17 @@ MAX_DATABASE_BYTES = 128 << 20
 MAX_EXTENSIONS = 500
 """Files and rows of one user. Half as many may miss some of many profiles; twice as many let a user prolong scans."""
 
+MAX_USER_PACKAGES = 2000
+"""Rows of one home folder. Half as many miss packages of developers; twice as many let a user send more rows."""
+
 _DPKG, _APK = "var/lib/dpkg/status", "lib/apk/db/installed"
 _RPM = [
     f"{folder}/{file}"
     for folder in ("usr/lib/sysimage/rpm", "var/lib/rpm")
     for file in ("rpmdb.sqlite", "Packages", "Packages.db")
 ]
-_LIBRARIES = ("usr/lib", "usr/lib64", "usr/local/lib", "usr/local/lib64")
+_LIBRARIES = ("usr/lib", "usr/lib64", "usr/local/lib", "usr/local/lib64", "opt/*/lib")
+_USER_LIBRARIES = (".local/lib", ".pyenv/versions/*/lib", ".npm-global/lib", ".nvm/versions/node/*/lib")
 _PYTHON = [
     f"python*/*-packages/{file}" for file in ("*.dist-info/METADATA", "*.egg-info/PKG-INFO", "*.egg-info")
 ]
@@ -60,12 +65,21 @@ def rpm_database(root: Path) -> Path | None:
 
 
 def read_packages(root: Path) -> Iterator[Columns]:
-    """The packages of dpkg and apk, and the system-wide ones of Python and npm. Raises `OSError`."""
+    """The packages of dpkg and apk, and those of Python and npm in their usual folders. Raises `OSError`."""
     for name, decode in ((_DPKG, dpkg_packages), (_APK, apk_packages)):
         if (root / name).exists():
             yield from decode(required_text(root / name, MAX_DATABASE_BYTES))
-    for folder in (root / name for name in _LIBRARIES if not (root / name).is_symlink()):
+    yield from _language_packages(root, _matching(root, *_LIBRARIES))
+    for home in _matching(root, "root", "home/*"):
+        yield from islice(_language_packages(root, _matching(home, *_USER_LIBRARIES)), MAX_USER_PACKAGES)
+
+
+def _language_packages(root: Path, folders: Iterator[Path]) -> Iterator[Columns]:
+    """The packages of Python and npm, without the Python packages that dpkg has reported already."""
+    for folder in filterfalse(os.path.islink, folders):
         for path in _matching(folder, *_PYTHON):
+            if path.is_relative_to(root / "usr/lib/python3/dist-packages"):
+                continue
             fields = next(paragraphs(optional_text(path).replace("\r", "")))
             if fields.get("Name") and fields.get("Version"):
                 texts = {
