@@ -5,6 +5,7 @@ KEEP ?=
 # Number of simulated clusters; each takes about 0.2 CPU-seconds.
 SIMULATIONS ?= 2000
 # Real log lines, where the reference data lies beside the checkout; else the demo makes its own.
+DEMO_FEEDS := $(wildcard ../shared/feeds)
 DEMO_LOG := $(wildcard ../shared/logs/OpenSSH_2k.log)
 # Debian releases that get packages, and those of them with the compiled form. QUICK=1 compresses less.
 RELEASES ?= 12 13
@@ -38,7 +39,7 @@ help:
 	@scripts/bootstrap
 
 demo: .venv/.installed
-	@$(PYTHON) -m garrison.cli.main demo $(if $(KEEP),--keep) $(if $(DEMO_LOG),--log $(DEMO_LOG))
+	@$(PYTHON) -m garrison.cli.main demo $(if $(KEEP),--keep) $(if $(DEMO_LOG),--log $(DEMO_LOG)) $(if $(DEMO_FEEDS),--feeds $(DEMO_FEEDS))
 
 test: .venv/.installed
 	@scripts/debian-packages --if-root

@@ -22,6 +22,7 @@ pytestmark = [pytest.mark.engine, pytest.mark.slow]
 def test_the_walkthrough_passes_and_leaves_no_process(tmp_path: Path) -> None:
     log = ROOT / "logs/OpenSSH_2k.log"
     words = ["--log", str(log)] if log.exists() else []
+    words += ["--feeds", str(ROOT / "feeds")] if (ROOT / "feeds").exists() else []
     folder = tmp_path / "demo-home"
     done = subprocess.run(
         [*own_network(), sys.executable, "-m", "garrison.cli.main", "demo", "--folder", str(folder), *words],

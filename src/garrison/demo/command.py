@@ -21,14 +21,26 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--log", metavar="FILE", help="log lines that an agent sends (default: generated lines)"
     )
-    parser.add_argument("--keep", action="store_true", help="leave all nodes and agents running")
+    parser.add_argument(
+        "--feeds",
+        type=Path,
+        metavar="FOLDER",
+        help="advisories for the step about vulnerabilities, as for feeds build",
+    )
+    parser.add_argument(
+        "--keep",
+        action="store_true",
+        help="leave all nodes and agents running; they then also report this computer's processes and settings",
+    )
 
 
 def run(arguments: argparse.Namespace) -> int:
     """Run the demonstration; return 0 when every step succeeds."""
     folder = Path(arguments.folder).absolute()
     log = Path(arguments.log) if arguments.log else None
-    walkthrough = Walkthrough(DemoStage(folder), log if log is not None and log.is_file() else None)
+    walkthrough = Walkthrough(
+        DemoStage(folder), log if log is not None and log.is_file() else None, arguments.feeds, arguments.keep
+    )
     walkthrough.end()
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)

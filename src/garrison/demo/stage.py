@@ -71,6 +71,18 @@ class DemoStage:
             )
         return done.stdout
 
+    def run_until(self, expected: str, *words: str | Path) -> None:
+        """Repeat a command until its output holds `expected`, and print the last run; raises `DemoFailed`."""
+        outputs: list[str] = []
+
+        def has_answer() -> bool:
+            outputs.append(self.run(*words, show=False))
+            return expected in outputs[-1]
+
+        self.say(self._bold(f"$ {self._shown([str(word) for word in words])}"))
+        self.wait(f"'{expected}' in the output", has_answer)
+        self.say(outputs[-1].rstrip("\n"))
+
     def run_together(self, commands: Sequence[Sequence[str | Path]]) -> None:
         """Run commands in parallel, as in several terminals, and print each with its output."""
         running = [

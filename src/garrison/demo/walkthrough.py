@@ -17,6 +17,7 @@ from garrison.analysis.event import Arrival
 from garrison.analysis.load import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.demo.cluster_view import DemoClusterView
+from garrison.demo.hosts import DemoHosts
 from garrison.demo.rehearsal import rehearse
 from garrison.demo.sample import ssh_lines
 from garrison.demo.stage import DemoFailed, DemoStage
@@ -37,11 +38,15 @@ class Walkthrough:
 
     stage: DemoStage
     log: Path | None = None
+    feeds: Path | None = None
+    is_kept: bool = False
 
+    hosts: DemoHosts = field(init=False)
     candidates: ThreeCandidates = field(init=False)
     view: DemoClusterView = field(init=False)
 
     def __post_init__(self) -> None:
+        self.hosts = DemoHosts(self.stage, GARRISON, self.feeds, is_live=self.is_kept)
         self.view = DemoClusterView(self.stage)
         self.candidates = ThreeCandidates(self.stage, GARRISON, secrets.token_hex(16), PASSWORD)
 
@@ -62,6 +67,8 @@ class Walkthrough:
         self.enroll()
         self.ship()
         self.share()
+        self.hosts.show_change()
+        self.hosts.show_findings()
         self.lose_a_worker()
         self.balance()
         self.candidates.play()
@@ -119,6 +126,7 @@ class Walkthrough:
                 "--max-retries", "1", "--retry-interval", "1", "--notify-time", "2",
                 show=number == 0,
             )  # fmt: skip
+            self.hosts.furnish(number, self.home(f"agent-{number}"))
         stage.run(self._bin("agent-0", "agent-auth"), "-m", MASTER, "-P", PASSWORD, "-A", "agent-100")
         stage.run(self._control("agent-0"), "start")
         stage.run_together([(self._control(name), "start") for name in ("agent-1", *self._balanced())])

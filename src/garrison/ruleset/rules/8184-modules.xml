@@ -188,6 +188,32 @@
   </rule>
 </group>
 
+<group name="ossec,syscollector,">
+  <rule id="203090" level="1" accuracy="0" noalert="1">
+    <category>ossec</category>
+    <decoded_as>syscollector</decoded_as>
+    <description>Inventory: all changes.</description>
+  </rule>
+
+  <rule id="203091" level="3">
+    <if_sid>203090</if_sid>
+    <field name="type" type="pcre2">^dbsync_packages$</field>
+    <field name="operation_type" type="pcre2">^INSERTED$</field>
+    <options>no_full_log</options>
+    <description>Inventory: the package $(program.name) $(program.version) is new.</description>
+    <group>config_changed,nist_800_53_CM.8,</group>
+  </rule>
+
+  <rule id="203092" level="3">
+    <if_sid>203090</if_sid>
+    <field name="type" type="pcre2">^dbsync_packages$</field>
+    <field name="operation_type" type="pcre2">^DELETED$</field>
+    <options>no_full_log</options>
+    <description>Inventory: the package $(program.name) $(program.version) is gone.</description>
+    <group>config_changed,nist_800_53_CM.8,</group>
+  </rule>
+</group>
+
 <group name="ossec,sca,">
   <rule id="203080" level="1" accuracy="0" noalert="1">
     <category>ossec</category>

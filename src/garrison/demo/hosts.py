@@ -1,0 +1,149 @@
+"""The steps about hosts: a package appears, the cluster alerts, shows the difference, and finds vulnerabilities.
+
+Each agent describes a small Debian 12 in a folder, so the demonstration changes no package of this computer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from xml.sax.saxutils import escape
+
+from garrison.demo.cluster_view import DemoClusterView
+from garrison.demo.stage import DemoStage
+
+HOST, CVE = "agent-100", "CVE-2023-4863"
+NEW_PACKAGE = "libwebp7 1.2.4-0.2 libwebp"
+_COMMON = ("libc6 2.36-9+deb12u14 glibc", "curl 7.88.1-10+deb12u15 curl", "git 1:2.39.5-0+deb12u2 git")
+_PACKAGES = (
+    (*_COMMON, "libfreetype6 2.12.1+dfsg-5+deb12u3 freetype"),
+    (*_COMMON, "apache2 2.4.59-1~deb12u1 apache2"),
+    (*_COMMON, "openssh-server 1:9.2p1-2+deb12u2 openssh"),
+)
+"""Name, version and source package on each host. Some versions lack security updates."""
+
+_FILES = {
+    "etc/os-release": 'NAME="Debian GNU/Linux"\nID=debian\nVERSION_ID=12\nVERSION_CODENAME=bookworm\n',
+    "etc/passwd": "root:x:0:0:root:/root:/bin/bash\nwww-data:x:33:33::/var/www:/usr/sbin/nologin\n",
+    "etc/group": "root:x:0:\nwww-data:x:33:\n",
+    "etc/ssh/sshd_config": "PasswordAuthentication yes\n",
+}
+_POLICY = """\
+policy: {{id: demo, file: demo.yml, name: Demo policy, description: One check of the demonstration's hosts.}}
+checks:
+  - id: 1
+    title: SSH refuses passwords
+    rationale: Passwords can be guessed.
+    remediation: Set PasswordAuthentication no.
+    condition: all
+    rules:
+      - |-
+        f:{root}/etc/ssh/sshd_config -> PasswordAuthentication no
+"""
+_SECTIONS = """
+<ossec_config>
+  <wodle name="syscollector">
+    <root>{root}</root>
+    <hardware>{live}</hardware><network>{live}</network><ports>{live}</ports><processes>{live}</processes>
+    <synchronization><max_eps>100</max_eps></synchronization>
+  </wodle>
+  <syscheck><directories realtime="yes" report_changes="yes">{root}/etc</directories></syscheck>
+  <sca><policies><policy enabled="{live}">ruleset/sca/garrison_debian_ubuntu.yml</policy></policies></sca>
+</ossec_config>
+"""
+
+
+def _append(path: Path, text: str) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with path.open("a") as file:
+        file.write(text)
+
+
+def _install(root: Path, package: str) -> None:
+    record = "Package: {}\nStatus: install ok installed\nArchitecture: amd64\nVersion: {}\nSource: {}\n\n"
+    _append(root / "var/lib/dpkg/status", record.format(*package.split()))
+
+
+@dataclass(frozen=True, slots=True)
+class DemoHosts:
+    """`feeds` is a folder of advisories. With `is_live`, agents also report this computer's processes and settings."""
+
+    stage: DemoStage
+    garrison: Sequence[str]
+    feeds: Path | None
+    is_live: bool
+
+    def furnish(self, number: int, home: Path) -> None:
+        """Create the files of a host, and let the agent in `home` scan them."""
+        root = self.stage.folder / f"host-{number}"
+        for name, text in {**_FILES, "etc/hostname": f"agent-10{number}\n"}.items():
+            _append(root / name, text)
+        for package in _PACKAGES[number]:
+            _install(root, package)
+        _append(home / "ruleset/sca/demo.yml", _POLICY.format(root=root))
+        _append(
+            home / "etc/ossec.conf",
+            _SECTIONS.format(root=escape(str(root)), live="yes" if self.is_live else "no"),
+        )
+
+    def show_change(self) -> None:
+        """Change a host; show the alerts and the difference."""
+        stage, root = self.stage, self.stage.folder / "host-0"
+        stage.step("A package appears on a host")
+        stage.say(
+            f"the agents describe small Debian systems in folders, such as {root.name}; its assessment said:"
+        )
+        self._show_alert("sca", "SSH refuses passwords: failed")
+        self._show(HOST, "hosts", "--package", "git < 1:2.39.5-0+deb12u3")
+        log = stage.folder / "agent-0/logs/ossec.log"
+        stage.wait("the first scan of files", lambda: "monitoring scan ended" in log.read_text())
+        before = datetime.now(UTC).isoformat()
+        stage.say(f"now dpkg's database in {root.name} gets libwebp7, and sshd_config a new line")
+        _append(root / "etc/ssh/sshd_config", "PermitRootLogin yes\n")
+        _install(root, NEW_PACKAGE)
+        self._show_alert("syscheck", "sshd_config")
+        self._show_alert("syscollector", "libwebp7")
+        self._show("libwebp7", "hosts", "diff", HOST, "--from", before)
+
+    def show_findings(self) -> None:
+        """Import a feed; show the worst findings, and the reason of one."""
+        stage, file = self.stage, self.stage.folder / "advisories.feed"
+        stage.step("The cluster finds vulnerable packages, and says why")
+        if self.feeds is None:
+            stage.say(
+                "This part is left out: it needs the advisories of Debian and CISA (garrison demo --feeds FOLDER)."
+            )
+            return
+        sources = [word for name in ("debian", "kev", "epss") for word in ("--source", name)]
+        stage.run(
+            *self.garrison,
+            "feeds",
+            "build",
+            "--from",
+            self.feeds,
+            *sources,
+            "--key",
+            stage.folder / "feeds.key",
+            "--out",
+            file,
+        )
+        stage.run(*self.garrison, "feeds", "import", file, "--home", stage.folder / "master")
+        self._show(CVE, "vulnerabilities", "list", "--limit", "5")
+        self._show("older than the fix", "vulnerabilities", "explain", HOST, CVE)
+
+    def _show(self, expected: str, *words: str) -> None:
+        self.stage.run_until(expected, *self.garrison, *words, "--home", self.stage.folder / "master")
+
+    def _show_alert(self, location: str, text: str) -> None:
+        def lines() -> list[str]:
+            return [
+                f"  alert of level {each['rule']['level']}: {each['rule']['description']}"
+                for each in DemoClusterView(self.stage).alerts("worker-1")
+                if (each["location"], each["agent"]["name"]) == (location, HOST)
+                and text in each["rule"]["description"]
+            ]
+
+        self.stage.wait(f"an alert about {text}", lambda: bool(lines()))
+        self.stage.say(lines()[0])
