@@ -190,3 +190,25 @@ async def test_whodata_adds_its_rule_and_names_the_author(
     assert (tmp_path / "calls").read_text().splitlines() == [
         f"-{each} {file.parent} -p wa -k wazuh_fim" for each in "wW"
     ]
+
+
+# Recorded from auditd 3.0.9 on Linux 6.1: the user eve runs touch "b c".
+TOUCH = b"""\
+type=SYSCALL msg=audit(1798170706.584:21): arch=c000003e syscall=257 success=yes exit=3 a0=ffffff9c a1=7ffd50b3ff33 a2=941 a3=1b6 items=2 ppid=177 pid=178 auid=1000 uid=1000 gid=0 euid=1000 suid=1000 fsuid=1000 egid=0 sgid=0 fsgid=0 tty=(none) ses=1 comm="touch" exe="/usr/bin/touch" subj=unconfined key="wazuh_fim"\x1dARCH=x86_64 SYSCALL=openat AUID="eve" UID="eve" GID="root" EUID="eve" SUID="eve" FSUID="eve" EGID="root" SGID="root" FSGID="root"
+type=CWD msg=audit(1798170706.584:21): cwd="/srv/w"
+type=PATH msg=audit(1798170706.584:21): item=0 name="/srv/w" inode=11974 dev=103:00 mode=040777 ouid=0 ogid=0 rdev=00:00 nametype=PARENT cap_fp=0 cap_fi=0 cap_fe=0 cap_fver=0 cap_frootid=0\x1dOUID="root" OGID="root"
+type=PATH msg=audit(1798170706.584:21): item=1 name=622063 inode=11975 dev=103:00 mode=0100644 ouid=1000 ogid=0 rdev=00:00 nametype=CREATE cap_fp=0 cap_fi=0 cap_fe=0 cap_fver=0 cap_frootid=0\x1dOUID="eve" OGID="root"
+type=PROCTITLE msg=audit(1798170706.584:21): proctitle=746F75636800622063
+"""
+
+
+def test_the_records_of_a_real_auditd_name_the_author() -> None:
+    authors = ChangeAuthors({1000: "eve"}.get, str)
+    for line in TOUCH.split(b"\n"):
+        authors.feed(line)
+    author = authors.take("/srv/w/b c", "11975", 1798170707)
+    assert (author["audit_name"], author["process_name"], author["cwd"]) == (
+        "eve",
+        "/usr/bin/touch",
+        "/srv/w",
+    )

@@ -168,3 +168,44 @@ def test_broken_files_of_a_user_hide_no_extension(tmp_path: Path) -> None:
         "Reader",
         "Fox",
     ]
+
+
+# Recorded from systemd 252.
+UNITS = """\
+Type=
+Restart=no
+MainPID=0
+WorkingDirectory=
+User=
+Group=
+Id=display-manager.service
+Following=
+Description=display-manager.service
+LoadState=not-found
+ActiveState=inactive
+SubState=dead
+FragmentPath=
+UnitFileState=
+
+Type=forking
+Restart=on-failure
+MainPID=124
+ExecStart={ path=/sbin/auditd ; argv[]=/sbin/auditd ; ignore_errors=no ; start_time=[Fri 2026-12-25 03:49:31 UTC] ; stop_time=[Fri 2026-12-25 03:49:40 UTC] ; pid=123 ; code=exited ; status=0 }
+WorkingDirectory=
+User=
+Group=
+Id=auditd.service
+Following=
+Description=Security Auditing Service
+LoadState=loaded
+ActiveState=active
+SubState=running
+FragmentPath=/lib/systemd/system/auditd.service
+UnitFileState=enabled
+"""
+
+
+def test_services_leave_out_units_that_are_only_mentioned() -> None:
+    (row,) = system_load.systemd_services(UNITS)
+    shown = [row[name] for name in ("service_id", "service_enabled", "process_pid", "process_executable")]
+    assert shown == ["auditd", "enabled", 124, "/sbin/auditd"]

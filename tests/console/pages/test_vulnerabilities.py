@@ -71,7 +71,9 @@ async def test_lists_are_ordered_and_filtered_and_every_link_leads_to_a_page(tmp
         assert "findings may be missing" in await lab.get(ROOT)
         assert "hosts that the feed does not cover" in await lab.get(ROOT)
         assert "the feed has no records of debian:13" in await lab.get(f"{ROOT}/hosts/003")
-        pages = [await lab.get(ROOT + path) for path in ("", "/hosts/001", f"/cves/{A}", "/updates", "/hosts")]
+        pages = [
+            await lab.get(ROOT + path) for path in ("", "/hosts/001", f"/cves/{A}", "/updates", "/hosts")
+        ]
         for link in set(re.findall(rf'href="({ROOT}[^"]*)"', "".join(pages))):
             await lab.get(html.unescape(link))
         lab.language = "zh"
@@ -106,6 +108,9 @@ async def test_a_cluster_without_a_feed_does_not_look_safe(tmp_path: Path) -> No
 
 
 def test_an_agent_cannot_put_shell_text_or_options_into_a_command() -> None:
-    assert update_command("rocky:9", ["a;id", "$(id)", "-y", "ssh-", "a\n", "libstdc++"]) == "sudo dnf upgrade libstdc++"
+    assert (
+        update_command("rocky:9", ["a;id", "$(id)", "-y", "ssh-", "a\n", "libstdc++"])
+        == "sudo dnf upgrade libstdc++"
+    )
     assert update_command("debian:12", ["a b"]) == update_command("windows:11", ["a"]) == ""
     assert update_command("debian:12", ["linux-image-6.1.0-9-amd64"]).endswith("--with-new-pkgs")

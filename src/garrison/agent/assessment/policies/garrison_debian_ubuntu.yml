@@ -120,6 +120,8 @@ checks:
       - 'f:/etc/sudoers -> r:^[^#]*NOPASSWD:\s*ALL\b'
       - 'd:/etc/sudoers.d -> r:\S -> r:^[^#]*NOPASSWD:\s*ALL\b'
 
+  # sshd -T needs /run/sshd, which exists only while the service runs. The second rule is never true. Without
+  # that folder it is undecided, so that the check is not applicable instead of failed.
   - id: 900101
     title: SSH refuses the password of root.
     rationale: Attackers try this account first, because every host has it.
@@ -127,9 +129,10 @@ checks:
     references: ['https://manpages.debian.org/sshd_config.5']
     compliance:
       - nist_800_53: [AC.17]
-    condition: all
+    condition: any
     rules:
       - 'c:/usr/sbin/sshd -T -> r:^permitrootlogin (?!yes)'
+      - 'd:/run/sshd -> no-such-file'
 
   - id: 900102
     title: SSH refuses passwords.
@@ -138,9 +141,10 @@ checks:
     references: ['https://manpages.debian.org/sshd_config.5']
     compliance:
       - nist_800_53: [AC.17]
-    condition: all
+    condition: any
     rules:
       - 'c:/usr/sbin/sshd -T -> passwordauthentication no'
+      - 'd:/run/sshd -> no-such-file'
 
   - id: 900103
     title: SSH refuses empty passwords.
@@ -149,9 +153,10 @@ checks:
     references: ['https://manpages.debian.org/sshd_config.5']
     compliance:
       - nist_800_53: [AC.17]
-    condition: all
+    condition: any
     rules:
       - 'c:/usr/sbin/sshd -T -> permitemptypasswords no'
+      - 'd:/run/sshd -> no-such-file'
 
   - id: 900104
     title: SSH does not trust other hosts to name their users.
@@ -160,9 +165,10 @@ checks:
     references: ['https://manpages.debian.org/sshd_config.5']
     compliance:
       - nist_800_53: [AC.17]
-    condition: all
+    condition: any
     rules:
       - 'c:/usr/sbin/sshd -T -> hostbasedauthentication no'
+      - 'd:/run/sshd -> no-such-file'
 
   - id: 900105
     title: SSH ignores environment files of users.
@@ -171,9 +177,10 @@ checks:
     references: ['https://manpages.debian.org/sshd_config.5']
     compliance:
       - nist_800_53: [AC.17]
-    condition: all
+    condition: any
     rules:
       - 'c:/usr/sbin/sshd -T -> permituserenvironment no'
+      - 'd:/run/sshd -> no-such-file'
 
   - id: 900106
     title: SSH allows at most six tries in one connection.
@@ -182,9 +189,10 @@ checks:
     references: ['https://manpages.debian.org/sshd_config.5']
     compliance:
       - nist_800_53: [AC.7]
-    condition: all
+    condition: any
     rules:
       - 'c:/usr/sbin/sshd -T -> n:^maxauthtries (\d+) compare <= 6'
+      - 'd:/run/sshd -> no-such-file'
 
   - id: 900107
     title: SSH logs each login.
@@ -193,9 +201,10 @@ checks:
     references: ['https://manpages.debian.org/sshd_config.5']
     compliance:
       - nist_800_53: [AU.12]
-    condition: all
+    condition: any
     rules:
       - 'c:/usr/sbin/sshd -T -> r:^loglevel (INFO|VERBOSE|DEBUG)'
+      - 'd:/run/sshd -> no-such-file'
 
   - id: 900201
     title: The kernel places programs at random addresses.
