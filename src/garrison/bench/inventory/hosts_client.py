@@ -131,11 +131,11 @@ async def _load(run: BenchmarkRun, hosts: Sequence[ConnectedHost], agents: int) 
     """Return the percent of a core for the messages of `agents` quiet agents, which the few hosts send in turn."""
     per_s, sent = agents * DAILY_MESSAGES / 86400, 0
     groups = ((each, group) for each in cycle(hosts) for group in each.host.quiet_hour())
-    before, began = run.cpu_until_now(), run.now()
+    before, began = run.usage(), run.now()
     while (elapsed := run.now() - began) < run.options.seconds:
         while sent < elapsed * per_s:
             each, group = next(groups)
             each.send(group)
             sent += len(group)
         await run.sleep(0.02)
-    return (run.cpu_until_now() - before) / elapsed * 100
+    return run.note_usage(before, run.usage(), elapsed) / elapsed * 100
