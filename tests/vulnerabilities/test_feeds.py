@@ -240,3 +240,27 @@ def test_judge_answers_each_wrong_line(tmp_path: Path, capsys: pytest.CaptureFix
         "3: no data: Line 3 cannot be judged: Object missing required field distribution.",
         "4: affected: curl 1-1 is older than the fix 1-2.",
     ]
+
+
+@pytest.mark.parametrize(
+    ("status", "verdict"),
+    [("affected", "affected"), ("under_investigation", "no data"), ("not_affected", "no data")],
+)
+def test_vex_beside_an_open_range(tmp_path: Path, status: str, verdict: str) -> None:
+    package = {
+        "package": {"ecosystem": "Ubuntu:24.04:LTS", "name": "curl"},
+        "ranges": [{"events": [{"introduced": "0"}]}],
+    }
+    said = {
+        "vulnerability": {"name": A},
+        "status": status,
+        "products": [{"@id": "pkg:deb/ubuntu/curl?arch=source&distro=noble"}],
+    }
+    feed = make_feed(
+        tmp_path,
+        {
+            "ubuntu/osv.json": {"id": f"UBUNTU-{A}", "affected": [package]},
+            "ubuntu/vex.json": {"statements": [said]},
+        },
+    )
+    assert judged(feed, "curl", "1-1", "ubuntu 24.04").startswith(verdict)

@@ -144,7 +144,10 @@ def _with_values(wanted: FindingFilter, call: Call) -> FindingFilter:
 def _fleet_filter(call: Call, api: Api, failures: Failures) -> FindingFilter:
     call.rights.demand_somewhere(READ)
     group, agents = call["group"], None
-    if call["agents_list"] or group or not call.rights.allows_all(READ, "agent:id"):
+    sees_all = call.rights.allows_all(READ, "agent:id")
+    if group and sees_all and not api.groups.group_exists(group):  # a typo must not look like a clean group
+        raise failure(1710, f"there is no group {group[:60]!r}")
+    if call["agents_list"] or group or not sees_all:
         rows = selected(call, api, READ, call["agents_list"], failures)
         agents = [int(row.agent.id) for row in rows if not group or group in row.agent.groups]
     return _with_values(FindingFilter(agents=agents), call)

@@ -113,7 +113,7 @@ class FeedFile:
         self._name = shown_as or str(path)
         self._descriptor = os.open(path, os.O_RDONLY)
         weakref.finalize(self, os.close, self._descriptor)
-        self._cached: dict[tuple[Span, object], Any] = {}
+        self._cached: dict[tuple[Span, int], Any] = {}
         self._cached_bytes = 0
         self.key, self.digest, span = self._verified()
         self._contents = self._block(span, FeedContents)
@@ -141,7 +141,7 @@ class FeedFile:
         return key.hex(), digest.hexdigest(), (offset, length)
 
     def _block(self, span: Span, kind: Callable[..., T]) -> T:
-        value: T | None = self._cached.get((span, kind))
+        value: T | None = self._cached.get((span, id(kind)))
         if value is None:
             try:
                 packed = zlib.decompressobj().decompress(
@@ -153,7 +153,7 @@ class FeedFile:
                 decoded: T = msgspec.msgpack.decode(packed, type=kind)
             except (zlib.error, msgspec.DecodeError, ValueError, RecursionError) as error:
                 raise FeedError(f"{self._name} has a damaged block at byte {span[0]}: {error}") from error
-            value = self._cached[span, kind] = decoded
+            value = self._cached[span, id(kind)] = decoded
         return value
 
     def check(self) -> None:

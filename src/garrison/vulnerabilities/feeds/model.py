@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from datetime import date, datetime
+from functools import lru_cache
 from typing import Annotated, Literal, NamedTuple
 
 from msgspec import Meta, Struct
@@ -134,12 +135,14 @@ def title_of(text: str) -> str:
     return line if len(line) <= 300 else line[:297] + "..."
 
 
+@lru_cache(maxsize=256)
 def format_of(release: str) -> str:
     """Return the package format of a release, as the inventory names it."""
     formats = {"debian": "deb", "ubuntu": "deb", "alpine": "apk", "windows": "win"}
     return formats.get(release.partition(":")[0], "rpm")
 
 
+@lru_cache(maxsize=256)
 def family_of(release: str) -> str:
     """Return one name for the releases that are built from the same source packages."""
     return re.sub(r"^(almalinux|rocky):", "redhat:", release)

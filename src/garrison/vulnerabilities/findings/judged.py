@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import hashlib
+from bisect import bisect_right
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
+from itertools import accumulate
+from operator import attrgetter
 from typing import NamedTuple, get_args
 
 from garrison.ground.questions import Document, encode
@@ -23,8 +26,8 @@ from garrison.vulnerabilities.verdicts.subject import (
     windows_platform,
 )
 
-MAX_REMEMBERED = 200_000
-"""Distinct packages whose verdicts stay in memory. Halved, a very mixed fleet is judged repeatedly. Doubled, invented
+MAX_REMEMBERED = 400_000
+"""Distinct packages and flaws that stay in memory. Halved, a very mixed fleet is judged repeatedly. Doubled, invented
 packages take twice the memory."""
 MAX_HOST_FINDINGS = 50_000
 """Further packages of a host are not judged. Halved, a neglected desktop may reach it. Doubled, an agent that invents
@@ -145,7 +148,9 @@ def platform_of(system: Cells) -> HostPlatform:
 
 def installed_package(cells: Cells) -> InstalledPackage:
     """Return the package of a row."""
-    return InstalledPackage(*(_text(cells, name) for name in ("name", "version", "source", "vendor")))
+    return InstalledPackage(
+        _text(cells, "name"), _text(cells, "version"), _text(cells, "source"), _text(cells, "vendor")
+    )
 
 
 class FleetJudge:
@@ -155,6 +160,7 @@ class FleetJudge:
         self.feed = feed
         self._judged: dict[tuple[object, ...], JudgedPackage | None] = {}
         self._flaws: dict[tuple[object, ...], dict[str, PackageFlaw]] = {}
+        self._flaw_count = 0
 
     def package(self, platform: HostPlatform, cells: Cells) -> JudgedPackage | None:
         """Return the verdicts about a package row; None if it has neither a flaw nor an obstacle."""
@@ -164,8 +170,8 @@ class FleetJudge:
         for known in (key, (*key, platform.kernel)):
             if known in self._judged:
                 return self._judged[known]
-        if len(self._judged) >= MAX_REMEMBERED:
-            self._judged, self._flaws = {}, {}
+        if len(self._judged) + self._flaw_count >= MAX_REMEMBERED:
+            self._judged, self._flaws, self._flaw_count = {}, {}, 0
         package, judged = installed_package(cells), None
         case = PackageCase(self.feed, platform, package)
         flaws, obstacle = self._flaws_of(case), case.obstacle()
@@ -177,7 +183,7 @@ class FleetJudge:
         return judged
 
     def _flaws_of(self, case: PackageCase) -> dict[str, PackageFlaw]:
-        if (key := case.comparison) not in self._flaws:
+        if (flaws := self._flaws.get(key := case.comparison)) is None:
             flaws = {}
             for _, reason, statement in case.affected():
                 assert statement
@@ -185,7 +191,8 @@ class FleetJudge:
                 severity = statement.severity or severity_by_score(details.cvss)
                 flaws[statement.cve] = PackageFlaw(details, severity, statement, reason)
             self._flaws[key] = flaws
-        return self._flaws[key]
+            self._flaw_count += len(flaws)
+        return flaws
 
 
 class HostScan:
@@ -223,15 +230,16 @@ class HostScan:
         new, room = ids - seen, MAX_HOST_FINDINGS
         if unread := new.difference(self._rows):
             self._rows.update((each.id, each.cells) for each in self.hosts.contents(PACKAGES, unread))
-        found: dict[int, JudgedPackage] = {}
-        for content in sorted(new | (flawed.keys() & ids)):
+        for content in sorted(new):
+            if room < 0:
+                break
             seen.add(content)
-            if judged := flawed.get(content) or self.judge.package(platform, self._rows[content]):
+            if judged := self.judge.package(platform, self._rows[content]):
                 flawed[content] = judged
-                if (room := room - len(judged.flaws)) < 0:
-                    obstacle = (
-                        f"Further packages are not judged: the host has over {MAX_HOST_FINDINGS} findings."
-                    )
-                    return *found.values(), JudgedPackage(platform.release, "", obstacle=obstacle)
-                found[id(judged)] = judged
-        return tuple(found.values())
+                room -= len(judged.flaws)
+        found = tuple(dict.fromkeys(map(flawed.__getitem__, sorted(flawed.keys() & ids))))
+        if room >= 0 and sum(map(len, map(attrgetter("flaws"), found))) <= MAX_HOST_FINDINGS:
+            return found
+        fitting = bisect_right(list(accumulate(len(each.flaws) for each in found)), MAX_HOST_FINDINGS)
+        obstacle = f"Further packages are not judged: the host has over {MAX_HOST_FINDINGS} findings."
+        return *found[:fitting], JudgedPackage(platform.release, "", obstacle=obstacle)

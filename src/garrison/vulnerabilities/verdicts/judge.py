@@ -38,14 +38,15 @@ class PackageCase:
         self.subject = subject_of(platform.release, package)
         self.source = self.subject.source or feed.origin(platform.release, package.name)
         index = feed.index(self.subject.release)
-        rpm_names = dict.fromkeys((package.name, SOURCE_RPM + package.name, SOURCE_RPM + self.source))
-        names = rpm_names if self._format == "rpm" else (self.source,)
+        names = [self.source]
+        if self._format == "rpm":
+            names = [
+                package.name,
+                *(SOURCE_RPM + name for name in dict.fromkeys((package.name, self.source))),
+            ]
         self._entries = [index[name] for name in names if name in index]
-
-    @property
-    def depends_on_kernel(self) -> bool:
+        self.depends_on_kernel = bool(self._entries) and is_kernel_package(self.subject, package.name)
         """True if another running kernel can change the verdicts."""
-        return bool(self._entries) and is_kernel_package(self.subject, self._package.name)
 
     @cached_property
     def _installed(self) -> ComparedVersion | PackageVerdict:

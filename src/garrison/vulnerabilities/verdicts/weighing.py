@@ -45,7 +45,7 @@ def weigh(statements: Sequence[AdvisoryStatement], installed: ComparedVersion) -
     states = {each.state: each for each in statements}
     if "fixed" in states:
         verdict = _against_fixes([each for each in statements if each.state == "fixed"], installed)
-    elif said := states.get("open"):
+    elif (said := states.get("open")) and not _is_untriaged(said, statements):
         verdict = PackageVerdict("affected", f"{installed} is affected and has no fix{_noted(said)}.", said)
     elif said := states.get("not affected"):
         return PackageVerdict(
@@ -64,6 +64,11 @@ def weigh(statements: Sequence[AdvisoryStatement], installed: ComparedVersion) -
             installed, f"records {verdict.statement.record} and {denial.record} contradict each other", denial
         )
     return verdict
+
+
+def _is_untriaged(said: AdvisoryStatement, statements: Sequence[AdvisoryStatement]) -> bool:
+    """OSV cannot say "under investigation", so this word of a VEX record overrides an open range."""
+    return any(each.note == "under investigation" and each.branch == said.branch for each in statements)
 
 
 def _noted(statement: AdvisoryStatement) -> str:
