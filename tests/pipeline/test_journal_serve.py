@@ -131,3 +131,19 @@ def test_two_nodes_give_the_alert_of_one_event_the_same_id(tmp_path: Path) -> No
         return decode_alert(Home(tmp_path / node).alerts_json.read_bytes(), node, 0).id
 
     assert asyncio.run(id_on("m1")) == asyncio.run(id_on("m2"))
+
+
+@pytest.mark.parametrize("is_written", [True, False])
+def test_a_restart_remembers_only_written_events(tmp_path: Path, is_written: bool) -> None:
+    async def play() -> None:
+        first, message = NodeRun(tmp_path), numbered(5, b"1:log:" + line(0))
+        first.offer([read_event(WEB, *split_number(message), 1e9)])
+        if is_written:
+            await first.sink.flush()
+        first.save_recent(tmp_path / "ids")
+        second = NodeRun(tmp_path)
+        second.recent.load(tmp_path / "ids")
+        await second.receive(message)
+
+    asyncio.run(play())
+    assert alerted(tmp_path) == [line(0)]

@@ -80,6 +80,7 @@ class Home:
     sender_counter = _HomePath("queue/rids/sender_counter")
     unwritten_alerts = _HomePath("queue/alerts-unwritten")
     """Alerts and archive records that could not be written before the node ended."""
+    recent_event_ids = _HomePath("queue/recent-event-ids")
     event_journal = _HomePath("queue/event-journal")
     output_state = _HomePath("queue/outputs")
     drain_mark = _HomePath("queue/drained.json")

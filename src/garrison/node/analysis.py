@@ -56,6 +56,7 @@ class Analysis:
         has_process: bool,
     ) -> None:
         self._clock = clock
+        self._home = home
         self._responding: ResponseSender | None = None
         self._rule_orders: RuleOrders | None = None
         self.process: AnalyzerClient | None = None
@@ -79,6 +80,7 @@ class Analysis:
         pipeline = EventPipeline(
             ruleset_reloader.analyzer, outputs, lambda: clock.now().timestamp(), self._rule_orders
         )
+        pipeline.recent.load(home.recent_event_ids)
         pipeline.count_written = partial(counts.note, WRITTEN)
         pipeline.count_own = partial(counts.note, HUB)
         pipeline.ask = lambda request: self._connected().ask(request)
@@ -99,6 +101,11 @@ class Analysis:
         """Skip an event that ended this process. `AnalyzerEvents` drops those that end an analyzer process."""
         if isinstance(self.pipeline, EventPipeline):
             self.pipeline.recent.fatal.add(event_id)
+
+    def end(self) -> None:
+        """Save the ids of recent events after the outputs have ended. An analyzer process does this itself."""
+        if isinstance(self.pipeline, EventPipeline):
+            self.pipeline.save_recent(self._home.recent_event_ids)
 
     def use_responses(self, config: ManagerConfig) -> None:
         """Order the active responses of `config` from the next event on."""

@@ -95,9 +95,10 @@ def state_sources(node: Node) -> StateSources:
         }
 
     async def revisions() -> dict[str, str] | None:
-        return (
-            await node.vulnerabilities.ask(ListFindingRevisions()) if node.vulnerabilities.has_feed else None
-        )
+        if not node.vulnerabilities.has_feed:
+            return None
+        found: dict[str, str] = await node.vulnerabilities.ask(ListFindingRevisions())
+        return found
 
     async def findings(identity: str) -> Iterable[Document]:
         page = await node.vulnerabilities.ask(ListFindings(FindingFilter(agents=[int(identity)])))

@@ -83,6 +83,7 @@ async def serve(home: Home, clock: Clock, entropy: Entropy) -> int:
             await _run_parts(node, clock)
     except GarrisonError as error:
         return _failed(error)
+    node.analysis.end()
     node.event_counts.end()
     node.event_journals.end(has_all_events=node.acceptor_pool is None or node.acceptor_pool.is_handed_on())
     log.info("Ended.")

@@ -53,7 +53,8 @@ class NodeStatus:
     async def sample(self) -> None:
         """Update rates, history and the node's entry in the list of nodes."""
         node = self._node
-        node.event_counts.note(REPORTED, self._lost_events())
+        counted_twice = node.acceptor_pool.events.replayed if node.acceptor_pool is not None else 0
+        node.event_counts.note(REPORTED, self._lost_events() + counted_twice)
         if (kept := node.registry.kept()) != node.presence.node_info().kept_agents:
             node.presence.change(kept_agents=kept)
         node.presence.change(history_since=int(min(filter(None, node.history.since.values()), default=0)))

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Sequence
+from pathlib import Path
 from typing import TypeVar
 
 from garrison.alerts.sink import AlertSink
@@ -16,7 +17,8 @@ from garrison.analysis.modules.assessment_results import DumpRequest
 from garrison.analysis.run import Analyzer, decoding_order
 from garrison.channel.ports import AgentEvent
 from garrison.pipeline.event_batch import Event, decode_events
-from garrison.pipeline.progress import RecentEventIds, WrittenEvents
+from garrison.pipeline.progress import WrittenEvents
+from garrison.pipeline.recent_store import RecentEventIds
 from garrison.pipeline.response_orders import RuleOrders
 from garrison.registry.model import Agent
 from garrison.wire.event_line import internal_location
@@ -124,6 +126,10 @@ class EventPipeline:
     def after_written(self, callback: Callable[[], None]) -> None:
         """Calls back when all events so far are analyzed, and their records are in files."""
         self._written.after(self.received, callback)
+
+    def save_recent(self, path: Path) -> None:
+        """Saves the recent ids if all events are written. Call this after the outputs have ended."""
+        self.after_written(lambda: self.recent.save(path))
 
     def _note_written(self, events: int) -> None:
         self.count_written(events)

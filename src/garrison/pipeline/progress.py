@@ -1,13 +1,9 @@
-"""Waits for written events, and recognizes events that come twice. Pure."""
+"""Waits for written events. Pure."""
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-
-MAX_RECENT_IDS = 50_000
-"""Ids in each of two generations, 8 MB in all. Half lets more repeats into the alert files of a busy node; twice takes
-twice the memory."""
 
 
 class WrittenEvents:
@@ -27,23 +23,3 @@ class WrittenEvents:
         self._count = max(self._count, count)
         while self._waiting and self._waiting[0][0] <= self._count:
             self._waiting.popleft()[1]()
-
-
-class RecentEventIds:
-    """The ids of the last numbered events, as hashes of 64 bits whose key is secret."""
-
-    def __init__(self) -> None:
-        self._newer: set[int] = set()
-        self._older: set[int] = set()
-        self.fatal: set[bytes] = set()
-        """Events that ended the process. They never count as new."""
-
-    def is_new(self, identity: bytes) -> bool:
-        """True for the first call with an id."""
-        key = hash(identity)
-        if key in self._newer or key in self._older or identity in self.fatal:
-            return False
-        if len(self._newer) >= MAX_RECENT_IDS:
-            self._older, self._newer = self._newer, set()
-        self._newer.add(key)
-        return True

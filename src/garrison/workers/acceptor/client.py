@@ -65,7 +65,7 @@ class AcceptorPool:
         """Reasons why no agents are taken, in order. True for those that hand over the connected agents too."""
         self._task_set = TaskSet("acceptors")
         self.listening = asyncio.Event()
-        self._events = AcceptorEvents(deps, take, has_room, taken, recover)
+        self.events = AcceptorEvents(deps, take, has_room, taken, recover)
         self._claims = AcceptorClaims()
         self._acceptors = [AcceptorHandle(number) for number in range(count)]
         self._answers = AcceptorAnswers(
@@ -100,7 +100,7 @@ class AcceptorPool:
             begin=begin,
             receive=lambda message: self._receive(acceptor, message),
             answer=answer,
-            events=lambda: self._events.open(acceptor),
+            events=lambda: self.events.open(acceptor),
             ended=lambda how: self._ended(acceptor, how),
         )
 
@@ -127,7 +127,7 @@ class AcceptorPool:
         finally:
             checking.cancel()
             self.listening.clear()
-            await self._events.end(self._acceptors)
+            await self.events.end(self._acceptors)
             await self._task_set.end()
 
     def _send_to_all(self, *sent: Message) -> None:
@@ -149,7 +149,7 @@ class AcceptorPool:
             named or "none",
             more,
         )
-        self._events.ended(acceptor)
+        self.events.ended(acceptor)
         acceptor.figures = NO_FIGURES
         self._receive(acceptor, messages.ChildReady(False))
 
@@ -196,11 +196,11 @@ class AcceptorPool:
     @property
     def lost_events(self) -> int:
         """As `AcceptorEvents.lost`."""
-        return self._events.lost
+        return self.events.lost
 
     def is_handed_on(self) -> bool:
         """As `AcceptorEvents.is_complete`."""
-        return self._events.is_complete(self._acceptors)
+        return self.events.is_complete(self._acceptors)
 
     def connected(self) -> int:
         return len(self._claims)

@@ -107,6 +107,8 @@ class AcceptorEvents:
         self._ending: set[AcceptorStream] = set()
         self.lost = 0
         """Least number of events that acceptors had received and did not pass on before they ended."""
+        self.replayed = 0
+        """Number of further such events, which their journals had."""
 
     def open(self, acceptor: AcceptorHandle) -> EventReceiver:
         """The stream of a new process."""
@@ -120,14 +122,16 @@ class AcceptorEvents:
         if stream is None:
             return
         offered = max(self._taken(acceptor.number) - acceptor.taken_before, acceptor.figures.offered)
-        offered -= self._recover(f"acceptor{acceptor.number}")
+        recovered = self._recover(f"acceptor{acceptor.number}")
 
         async def finish() -> None:
             await stream.inlet.closed.wait()
             self._ending.discard(stream)
-            if offered > stream.received:
-                self.lost += offered - stream.received
-                log.error("At least %d events of %s are lost.", offered - stream.received, acceptor.name)
+            missing = max(0, offered - stream.received)
+            self.replayed += min(missing, recovered)
+            if missing > recovered:
+                self.lost += missing - recovered
+                log.error("At least %d events of %s are lost.", missing - recovered, acceptor.name)
 
         self._ending.add(stream)
         self._task_set.start(finish(), name=acceptor.name)

@@ -91,6 +91,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
         pipeline.ask = lambda request: self.link.send(
             messages.RequestResults(request.agent, request.policy, request.is_first)
         )
+        pipeline.recent.load(home.recent_event_ids)
         pipeline.count_written = self._note_written
         ruleset_reloader.swap = pipeline.swap
         self._pipeline = pipeline
@@ -119,6 +120,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
         tap.turn(None)
         stop_outputs.set()
         await asyncio.wait(work)
+        pipeline.save_recent(home.recent_event_ids)
         self._send_state()
         await task_set.end()
         self.link.close()
