@@ -9,12 +9,15 @@ from typing import Any
 
 import pytest
 
+from garrison.analysis.event import Arrival
+from garrison.analysis.run import Analyzer
 from garrison.hosts import tables
 from garrison.hosts.writing.messages import COMPONENTS
+from garrison.wire.event_line import decode_event
 from tests.hosts import lossy
 from tests.hosts.lab import HostLab, line, row_event
 from tests.hosts.played_host import PlayedHost
-from tests.support.reference import vectors
+from tests.support.reference import full_program, vectors
 
 
 def arrived(event: dict[str, Any]) -> Iterator[bytes]:
@@ -89,6 +92,14 @@ def test_a_recorded_finding_outlives_later_scans(lab: HostLab) -> None:
     with lab.read() as hosts:
         (finding,), facts = hosts.rows(tables.ROOTCHECK), hosts.facts(tables.ROOTCHECK, 1)
     assert "demo-kit" in finding.key and finding.since < facts.scan_start < facts.scan_end
+
+
+def test_the_analysis_counts_no_valid_message_as_undecoded() -> None:
+    analyzer = Analyzer(full_program(), host_name=b"manager")
+    old = line("d:syscollector", type="program_end", ID=1)
+    for event in map(decode_event, [*recorded("fim-restart"), *recorded("inventory-samples"), old]):
+        analyzer.analyze(Arrival(event.queue, b"[001] (web) any->" + event.location, event.text, 0.0))
+    assert analyzer.state.modules.refusal == ""
 
 
 def test_lost_and_doubled_messages_end_equal(lab: HostLab) -> None:

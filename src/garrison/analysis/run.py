@@ -22,7 +22,7 @@ from garrison.analysis.decoders.predecode import cut_header, program_key
 from garrison.analysis.event import FORWARDED, LOCAL_AGENT, Arrival, Event, Verdict
 from garrison.analysis.modules.dispatch import DECODERS as MODULES
 from garrison.analysis.modules.dispatch import Decode
-from garrison.analysis.modules.module_json import NoEvent
+from garrison.analysis.modules.module_json import NoEvent, StateOnly
 from garrison.analysis.patterns.work_limit import WORK_LIMIT
 from garrison.analysis.program import DecoderNode, Program, Rule, RuleNode
 from garrison.analysis.sigma.run import SigmaMatcher
@@ -206,6 +206,8 @@ class Analyzer:
         """Return False if the module's message is no event."""
         try:
             module(event, self.state.modules)
+        except StateOnly:
+            return False
         except NoEvent as error:
             self.state.modules.refuse(event, str(error))
             return False

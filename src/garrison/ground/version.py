@@ -26,6 +26,7 @@ DATA_FORMATS = {
     "security": 1,  # api/configuration/security
     "alerts": 1,  # logs/alerts, logs/archives, and the unwritten alerts in queue/
     "history": 1,  # names and columns of the Parquet files
+    "hosts": 1,  # queue/hosts
     "outputs": 1,  # cursors and dead letters
     "vulnerabilities": 1,  # etc/vulnerabilities and queue/feeds
 }

@@ -121,7 +121,7 @@ def test_long_paths_are_cut_in_the_log_only() -> None:
 
 
 NO_FIM = [
-    b"not json", b"[]", b'{"type":"scan_end","data":{"timestamp":1}}', b'{"type":"event"}',
+    b"not json", b"[]", b'{"type":"other","data":{"timestamp":1}}', b'{"type":"event"}',
     fim(path=""), fim(change="moved"), fim(kind="socket"), fim(kind="registry_key", version=3),
 ]  # fmt: skip
 

@@ -18,6 +18,7 @@ from garrison.analysis.decoders.fields import add_named
 from garrison.analysis.event import DecoderInfo, Event
 from garrison.analysis.modules.module_json import (
     NoEvent,
+    StateOnly,
     encoded,
     is_object,
     member,
@@ -108,7 +109,8 @@ def decode(event: Event) -> None:
     """Fill the event. Raises `NoEvent` for start and end messages of a scan, and for invalid messages."""
     message = read_object(event)
     if member(message, "type") != "event":
-        raise NoEvent(f"type {text(member(message, 'type'))[:40]!r}")
+        kind = text(member(message, "type"))
+        raise StateOnly if kind in ("scan_start", "scan_end") else NoEvent(f"type {kind[:40]!r}")
     change = _Change(member(message, "data"))
     event.decoder = DecoderInfo(name=change.decoder_name())
     event.category = "ossec"

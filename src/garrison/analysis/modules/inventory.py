@@ -12,7 +12,15 @@ from typing import Any
 
 from garrison.analysis.decoders.fields import add_named
 from garrison.analysis.event import DecoderInfo, Event
-from garrison.analysis.modules.module_json import NoEvent, is_object, member, members, read_object, text
+from garrison.analysis.modules.module_json import (
+    NoEvent,
+    StateOnly,
+    is_object,
+    member,
+    members,
+    read_object,
+    text,
+)
 
 PLACE = b"syscollector"
 OPERATIONS = ("INSERTED", "MODIFIED", "DELETED")
@@ -81,6 +89,8 @@ OPEN_TABLES = {"users": "user.", "services": "service.", "browser_extensions": "
 """Tables of which all columns are accepted."""
 
 _NOT_SHOWN = frozenset({"scan_time", "checksum", "item_id"})
+_WHOLE_SCANS = frozenset({"port", "program", "process", "network", "hotfix", "hardware", "OS"})
+"""The messages of agents before 4.2."""
 _PROTOCOLS = {"0": "ipv4", "1": "ipv6"}
 
 
@@ -92,6 +102,8 @@ def decode(event: Event) -> None:
     kind, operation = text(member(message, "type")), text(member(message, "operation"))
     table = kind.removeprefix("dbsync_")
     if table == kind or operation not in OPERATIONS:
+        if kind.removesuffix("_end") in _WHOLE_SCANS:
+            raise StateOnly
         raise NoEvent(f"type {kind[:40]!r}, operation {operation[:40]!r}")
     row = member(message, "data")
     if not is_object(row):

@@ -16,6 +16,10 @@ class NoEvent(ValueError):
     """The message of a module is no event; the text has the reason for the log."""
 
 
+class StateOnly(NoEvent):
+    """The message is valid, but only the store of host states reads it."""
+
+
 def read_object(event: Event) -> Any:
     """Return the JSON object of the message. Raises `NoEvent`."""
     try:
