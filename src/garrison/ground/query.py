@@ -58,6 +58,7 @@ Condition = Clause | AndCondition | OrCondition
 
 
 _FIELD = re.compile(r"[A-Za-z0-9_]+(?:[.\-][A-Za-z0-9_]+)*")
+_ASIDE = re.compile(r"\([^;,()=<>~]*\)")
 _OP = re.compile(r"!=|[=<>~]")
 
 
@@ -132,7 +133,10 @@ class _QueryParser:
         return Clause(field=field.group(), op=op.group(), value=self._value())
 
     def _value(self) -> str:
-        """The value up to the next separator. Separators inside balanced [ ] belong to the value."""
+        """The value up to the next separator. Separators inside balanced [ ] belong to the value.
+
+        So do plain parentheses within it, as in `os.version=12 (bookworm)`, which 4.14.7 accepts too.
+        """
         begin, depth = self._position, 0
         while self._position < len(self._text):
             sign = self._text[self._position]
@@ -140,6 +144,8 @@ class _QueryParser:
                 depth += 1
             elif sign == "]" and depth:
                 depth -= 1
+            elif not depth and self._position > begin and (aside := _ASIDE.match(self._text, self._position)):
+                self._position = aside.end() - 1
             elif not depth and sign in ";,()":
                 break
             self._position += 1

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 
+from garrison.api.hosts.kinds import KINDS
 from garrison.api.hosts.stock_routes import stock_host_routes
 from garrison.ground.query import MAX_DEPTH
 from garrison.hosts import tables
 from tests.api.hosts.lab import HostApi, day, host_api
 from tests.api.test_nodes import failed
+from tests.hosts.lab import row_event
 from tests.support.played import played
 from tests.support.reference import vectors
 
@@ -75,6 +78,8 @@ async def test_options_of_lists(tmp_path: Path) -> None:
         page = await api.data(FLEET, q="vendor=null;scan.time<2025-03-02", offset=4, select="scan.id")
         assert page["total_affected_items"] == 5
         assert page["affected_items"] == [{"scan": {"id": 0}, "agent_id": "003"}]
+        api.store.put(4, tables.PACKAGES, name="lib", description="X11 (headers) 2")
+        assert await api.lines(FLEET, "name", q="(name=x,description=X11 (headers) 2)") == ["lib"]
         for text in ("%", "b_sh", "' OR 1=1 --", "{table}", ":at"):
             assert await api.items(FLEET, q=f"name~{text},name={text}") == []
         deep = "name=x,size>0;(" * MAX_DEPTH + "name=bash" + ")" * MAX_DEPTH
@@ -198,3 +203,21 @@ async def test_a_finding_is_solved_after_a_day_and_can_be_cleared(tmp_path: Path
         await api.node.call("DELETE", path)
         assert await api.items(path) == []
         assert await api.lines(path, "status", as_of=day(10, 9)) == ["outstanding"] * 2
+
+
+@played
+async def test_hostile_values_of_an_agent_break_no_list(tmp_path: Path) -> None:
+    texts = ("\0\x1b'\"\\", "\udcff", '{"a":' + "[" * 990 + "]" * 990 + "}")
+    async with host_api(tmp_path) as api:
+        for table in tables.TABLES.values():
+            for text, number in zip(texts, (-(1 << 63), (1 << 63) - 1, 0), strict=True):
+                values = {str: text, int: number, float: sys.float_info.max}
+                cells = {name: values[kind] for name, kind in table.columns.items()}
+                cells |= {"policy_id": "p", "result": "failed", "compliance": {"a": [[1]]}, "rules": [1, {}]}
+                api.store.send(4, row_event(table, **cells | {"log": ascii(text)}))
+        assert len(await api.items("/syscheck/004")) >= 2
+        for route in stock_host_routes():
+            if route.method == "GET":
+                await api.items(route.path.format(agent_id="004", policy_id="p"), pretty=True)
+        await api.items("/x/v1/hosts/004/changes", kinds=",".join(KINDS))
+        await api.items("/x/v1/hosts", match="* < 1")

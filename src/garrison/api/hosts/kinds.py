@@ -142,9 +142,9 @@ def _checks() -> HostKind:
     more = {
         "reason": _never_null("reason"),
         "compliance.key": HostField("e.key", within="c.compliance"),
-        "compliance.value": HostField("e.value", within="c.compliance"),
-        "rules.type": HostField(f"CASE substr(e.value, 1, 1) {cases} END", within="c.rules"),
-        "rules.rule": HostField("e.value", within="c.rules"),
+        "compliance.value": HostField("e.atom", within="c.compliance"),
+        "rules.type": HostField(f"CASE substr(e.atom, 1, 1) {cases} END", within="c.rules"),
+        "rules.rule": HostField("e.atom", within="c.rules"),
     }
     kind = _kind(
         "checks",

@@ -20,6 +20,9 @@ MIN_EXACT_HOSTS = 20
 MAX_EXAMPLES = 3
 """Hosts that are named for a value. Halved, a value on two hosts needs a second call; doubled, a line is hard to read."""
 
+_AGENTS_KEY = "(SELECT text FROM row_keys WHERE id = r.key)"
+"""The last sort key. It is equal on all nodes, so a client may fetch each page from another one."""
+
 
 def _window(options: ListOptions) -> str:
     if options.offset >= MAX_OFFSET:
@@ -49,10 +52,10 @@ def row_page(rows: SelectedRows, options: ListOptions, order: str, kept: Sequenc
         statement = f"SELECT * FROM ({_joined(rows, fields, keys)}) GROUP BY item"
         total, ties = rows.one(f"SELECT count(*) FROM ({statement})"), "item"
     else:
-        statement = rows.select(f"{item_sql(fields)} AS item, r.agent AS host, r.key AS place {keys}")
+        statement = rows.select(f"{item_sql(fields)} AS item, r.agent AS host, {_AGENTS_KEY} AS place {keys}")
         total, ties = rows.count(), "host, place"
     if list(names) == ["agent_id"] and ties != "item":
-        ties = "place"  # this is the stored order, so SQLite stops at the end of the page
+        ties = "place"  # rows are stored by agent, so SQLite stops at the end of the page
     found = rows.fetch(f"{statement} ORDER BY {', '.join(terms)}, {ties} {_window(options)}")
     return ListPage([item_of(fields, each) for each in found], total)
 

@@ -69,7 +69,10 @@ def _inventory(name: str) -> StockList:
         more[f"{scan_prefix}time"] = kinds.scan_time(kind.tables[0])
     if name in _SINCE_4_14:
         more["checksum"] = HostField(CHECKSUM.replace("own_", "r.own_").replace("first_", "c.first_"))
-    return StockList(kind.with_fields(**more, agent_id=kinds.AGENT), _filters(kind, _INVENTORY.get(name, "")))
+    order = "agent_id,iface,proto" if name == "netaddr" else "agent_id"
+    return StockList(
+        kind.with_fields(**more, agent_id=kinds.AGENT), _filters(kind, _INVENTORY.get(name, "")), order
+    )
 
 
 def _list_route(path: str, listed: StockList, *more: Parameter) -> Route:

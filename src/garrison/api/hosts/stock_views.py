@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
-import orjson
+import msgspec
 
 from garrison.api.agents.views import Answer, required_row, selected
 from garrison.api.hosts.arguments import identity_of, readable_agents, selection_of, start_in
@@ -29,6 +29,7 @@ HASHES = ("md5", "sha1", "sha256")
 FIRST_WITH_SYNCHRONIZATION = (3, 12)
 _SUMMARY = ("file", "date", "mtime")
 _ALWAYS_NESTED = {"scan", "os", "ram", "cpu", "local", "remote", "tx", "rx", "value"}
+_WindowsRights = dict[str, dict[str, str | list[str]]]
 _NOT_ON_WINDOWS = ("sysname", "release", "os.codename", "os.platform")
 
 
@@ -87,8 +88,8 @@ def _stock_item(api: Api, item: Document) -> Document:
     if "agent_id" in item:
         item["agent_id"] = identity_of(api, item["agent_id"])[0]
     if item.get("perm", "").startswith("{"):
-        with suppress(orjson.JSONDecodeError):  # any other text stays a text
-            item["perm"] = orjson.loads(item["perm"])
+        with suppress(msgspec.DecodeError):  # any other text stays a text
+            item["perm"] = msgspec.json.decode(item["perm"], type=_WindowsRights)
     if "Windows" in item.get("os.name", ""):
         item = {name: value for name, value in item.items() if name not in _NOT_ON_WINDOWS}
     nested: Document = {}
