@@ -65,6 +65,7 @@ async def test_each_way_of_searching_finds_the_same(
             found = await api.data(HOSTS, **query)
             assert "".join(each["agent_name"][-1] for each in found["affected_items"]) == wanted, query
             assert (found["total_affected_items"], found["total_hosts"]) == (len(wanted), len(set(wanted)))
+            assert await api.items(HOSTS, **query, offset=1, limit=3) == found["affected_items"][1:4]
         for text in ("openssl <", "< 3", "openssl =< 3", "openssl < new"):
             assert await api.error(HOSTS, match=text) == 1407
 

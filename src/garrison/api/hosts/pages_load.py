@@ -52,10 +52,14 @@ def row_page(rows: SelectedRows, options: ListOptions, order: str, kept: Sequenc
         statement = f"SELECT * FROM ({_joined(rows, fields, keys)}) GROUP BY item"
         total, ties = rows.one(f"SELECT count(*) FROM ({statement})"), "item"
     else:
-        statement = rows.select(f"{item_sql(fields)} AS item, r.agent AS host, {_AGENTS_KEY} AS place {keys}")
-        total, ties = rows.count(), "host, place"
-    if list(names) == ["agent_id"] and ties != "item":
-        ties = "place"  # rows are stored by agent, so SQLite stops at the end of the page
+        total, span, end = rows.count(), rows.span, options.offset + options.limit
+        ties = "place" if "agent_id" in names else "host, place"
+        if sort == "agent_id" and total > end:  # an index finds the page's last agent without reading rows
+            last = rows.one(f"{rows.select('r.agent AS host')} ORDER BY host LIMIT 1 OFFSET {end:d}")
+            span = span.where(f"r.agent <= {last:d}")
+        statement = rows.select(
+            f"{item_sql(fields)} AS item, r.agent AS host, {_AGENTS_KEY} AS place {keys}", span
+        )
     found = rows.fetch(f"{statement} ORDER BY {', '.join(terms)}, {ties} {_window(options)}")
     return ListPage([item_of(fields, each) for each in found], total)
 
