@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -13,7 +14,7 @@ from hypothesis import strategies as st
 from garrison.api.http import formats
 from garrison.api.http.errors import ApiError
 from garrison.api.http.openapi import description
-from garrison.api.http.parameters import parsed_body, parsed_query
+from garrison.api.http.parameters import LOWERED, parsed_body, parsed_query
 from garrison.api.http.query import parse
 from garrison.api.http.routes import JSON
 from garrison.api.route_table import all_routes
@@ -62,7 +63,7 @@ def parameters() -> list[Any]:
         }
         for each in (*route.path_values, *route.declared()):
             schema = described[each.name]
-            if (key := json.dumps([each.name, schema])) not in seen:
+            if (key := replace(each, name=each.name if each.name in LOWERED else "", about="")) not in seen:
                 seen.add(key)
                 found.append(pytest.param(each, schema, id=f"{route.method} {route.path} {each.name}"))
     return found
