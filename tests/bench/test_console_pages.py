@@ -23,7 +23,7 @@ def test_pages_without_a_topic_are_omitted() -> None:
     assert {"/nodes/n1", "/groups/default", "/agents/001", "/rules/5710"} <= set(whole)
     bare = paths({}, 1)
     assert "/agents?offset=0" in bare
-    assert len(bare) == len(PAGES) - 5
+    assert len(bare) == len(PAGES) - 7
 
 
 @pytest.mark.parametrize(

@@ -19,6 +19,7 @@ PAGES = (
     "/", "/nodes", "/nodes/m1", "/agents", "/agents/001", "/enroll", "/groups", "/groups/web", "/alerts", "/rules",
     "/rules/files", "/logtest", "/vulnerabilities", "/failover", "/drift", "/journal", "/account",
     "/files/versions?file=etc/shared/web/agent.conf",
+    "/hosts", "/hosts/001/compare", "/users",
 )  # fmt: skip
 MAX_TABS = 90
 
@@ -140,7 +141,7 @@ def test_silence_a_rule_for_one_host_and_test_a_log_as_that_host(lab: Place) -> 
     with visitor(lab.chromium, url, lab.password) as page:
         page.goto(f"{url}/rules/silence?rule=200104&host=web-01")
         page.get_by_role("button", name="Silence on all nodes").click()
-        expect(page.locator(".message.good")).to_contain_text("119000")
+        expect(page.locator(".message.good[role=status]")).to_contain_text("119000")
         page.goto(f"{url}/logtest")
         page.fill(
             "textarea", "Dec 10 12:00:00 gate sshd[9]: Failed password for bob from 10.0.0.7 port 22 ssh2"
@@ -165,7 +166,7 @@ def test_drain_a_node_by_keyboard(lab: Place) -> None:
             page.keyboard.press("Enter")
             tab_to(page, f"form[action$='/{act}'] button")
             page.keyboard.press("Enter")
-            expect(page.locator(".message.good")).to_be_visible()
+            expect(page.locator(".message.good[role=status]")).to_be_visible()
             expect(page.locator(".head")).to_contain_text(word)
 
 

@@ -11,8 +11,9 @@ from pathlib import Path
 from typing import get_args
 
 import pytest
+import yaml
 
-from garrison import ruleset
+from garrison import agent, ruleset
 from garrison.api.security.rights_table import ACTIONS
 from garrison.cluster.journal.changes import Kind
 from garrison.cluster.status import health
@@ -70,6 +71,12 @@ def starter_rules() -> Iterator[tuple[str, str]]:
             yield f"rule {rule}", text
 
 
+def checks() -> Iterator[tuple[str, str]]:
+    for path in Path(agent.__file__).parent.glob("assessment/policies/*.yml"):
+        for check in yaml.safe_load(path.read_text())["checks"]:
+            yield from (("check", check[field]) for field in ("title", "rationale", "remediation"))
+
+
 def problems() -> Iterator[tuple[str, str]]:
     """The texts that `health` passes directly to a problem, or names `what` and `do`."""
     for node in ast.walk(ast.parse(inspect.getsource(health))):
@@ -94,6 +101,7 @@ def test_list_the_sentences_without_a_translation() -> None:
     sentences = [
         *starter_rules(),
         *problems(),
+        *checks(),
         *(("action", kind) for kind in get_args(Kind)),
         *(("right", text) for text, _ in ACTIONS.values()),
     ]
