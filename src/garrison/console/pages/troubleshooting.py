@@ -14,8 +14,14 @@ from garrison.console.pages.lost_agents import lost_of
 from garrison.console.visit import Visit, path_part
 
 LINES = 10
-REFUSALS = {"(1404)": "key", "(1406)": "key", "(1407)": "counter", "(1408)": "address"}
-"""Causes by the number of a node's log line. Source: spec/agent-channel.md 9."""
+REFUSALS = {
+    "(1404)": "key",
+    "(1406)": "key",
+    "(1407)": "counter",
+    "(1408)": "address",
+    "counters that were used before": "counter",
+}
+"""Causes by a part of a node's log line. Source: spec/agent-channel.md 9."""
 STATUS_CODES = {1: "version", 2: "version", 3: "stopped"}
 
 
@@ -60,13 +66,13 @@ async def troubleshooting(visit: Visit) -> Page:
 def cause_of(agent: Mapping[str, Any], lines: Sequence[tuple[str, str, str]], *, is_lost: bool) -> str:
     """Return a key of the template's table of causes. `lines` are (time, node, text), the newest first.
 
-    A refusal counts only if it is not older than the last keepalive.
+    A refusal counts only if it is newer than the last keepalive.
     """
     if agent["status"] == "active" and not is_lost:
         return "active"
     seen = moment_of(agent["lastKeepAlive"])
     for time, _, text in lines:
-        at, cause = moment_of(time), REFUSALS.get(text.strip().partition(":")[0])
-        if cause and at and (seen is None or at >= seen):
+        at, cause = moment_of(time), next((REFUSALS[part] for part in REFUSALS if part in text), None)
+        if cause and at and (seen is None or at > seen):
             return cause
     return "disconnected" if is_lost else STATUS_CODES.get(agent["status_code"], str(agent["status"]))
