@@ -45,7 +45,7 @@ CREATE TABLE host_tables (
     agent INTEGER, name TEXT, rows INTEGER, changed INTEGER, scan_start INTEGER, scan_end INTEGER, erased INTEGER,
     is_filled INTEGER, verified BLOB, highest BLOB, PRIMARY KEY (agent, name)
 ) WITHOUT ROWID;
-CREATE INDEX host_tables_changed ON host_tables (name, changed);
+CREATE INDEX host_tables_changed ON host_tables (name, changed, rows, erased); -- covers the counts of hosts
 """
 
 

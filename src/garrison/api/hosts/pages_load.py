@@ -165,7 +165,9 @@ def _values(rows: SelectedRows, value: str) -> str:
 def _counted_up_to_a_limit(rows: SelectedRows, value: str) -> str:
     """Return a statement that stops counting the hosts of a common value, and takes their upper bound instead."""
     values, name = _values(rows, value), rows.kind.tables[0].name
-    most = max(MIN_EXACT_HOSTS, MAX_COUNTED_ROWS // rows.one(f"SELECT count(*) FROM ({values})"))
+    # The index has only the agent. A test of times or own columns reads the row too, which takes six times as long.
+    budget = MAX_COUNTED_ROWS if rows.selection.as_of is None and rows.own == "1" else MAX_COUNTED_ROWS // 6
+    most = max(MIN_EXACT_HOSTS, budget // rows.one(f"SELECT count(*) FROM ({values})"))
     holders = " UNION ALL ".join(
         f"SELECT r.agent FROM json_each(ids) i CROSS JOIN {name}_content c ON c.content = i.value "
         f"CROSS JOIN {name}_{side} r ON r.content = c.content WHERE {times} AND +{rows.of_agents} AND {rows.own}"
