@@ -11,6 +11,7 @@ from garrison.console.page import Page, PageRoute, page_route
 from garrison.console.pages.agent import agent_of
 from garrison.console.pages.hosts.host import host_page
 from garrison.console.pages.lost_agents import lost_of
+from garrison.console.ports import Query
 from garrison.console.visit import Visit, path_part
 
 LINES = 10
@@ -36,13 +37,12 @@ async def troubleshooting(visit: Visit) -> Page:
     lost_at = (await lost_of(visit, [agent])).get(agent["id"])
     nodes = await names(visit, "/cluster/nodes")
     searches = [(node, f"'{agent[field]}'") for node in nodes for field in ("id", "name")]
-    events, *logs = await visit.try_get_all(
-        ("/x/v1/events", {"agent": agent["id"], "since": "7d", "limit": 1}),
-        *(
-            (f"/cluster/{path_part(node)}/logs", {"search": text, "limit": LINES, "sort": "-timestamp"})
-            for node, text in searches
-        ),
-    )
+    calls: list[tuple[str, Query]] = [
+        (f"/cluster/{path_part(node)}/logs", {"search": text, "limit": LINES, "sort": "-timestamp"})
+        for node, text in searches
+    ]
+    last_event: Query = {"agent": agent["id"], "since": "7d", "limit": 1}
+    events, *logs = await visit.try_get_all(("/x/v1/events", last_event), *calls)
     answers = [(node, part.value) for (node, _), part in zip(searches, logs, strict=True)]
     lines = {
         (line["timestamp"], node, line["description"])
