@@ -22,22 +22,24 @@ from pathlib import Path
 from typing import Any
 
 from garrison.ground.garbage import collect_rarely
-from garrison.hosts.tables import PACKAGES
+from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities import questions
 from garrison.vulnerabilities.feeds.build_store import build_feed
 from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.findings.judged import FleetJudge
 from garrison.vulnerabilities.findings.messages import AlertCursor, AlertPosition, EventRequest
 from garrison.vulnerabilities.verdicts.subject import HostPlatform
+from garrison.wire.event_line import decode_event
+from tests.hosts.lab import row_event
 from tests.support.json_lines import read_rows
-from tests.vulnerabilities.lab import KEY, FindingLab, day, deb, tracker
+from tests.vulnerabilities.lab import DEBIAN, KEY, FindingLab, day, deb, tracker
 
 VARIANTS = 6
 
 
 def prepare(sources: Path, root: Path, hosts: int) -> None:
     """Write two feeds and the store. The second feed has one more CVE, in a package of most hosts."""
-    build_feed(sources, root / "old", KEY, day(0), lambda _: None)
+    build_feed(sources, root / "old", KEY, day(0), lambda _: None, ["debian", "kev", "epss"])
     shutil.copytree(sources, root / "sources")
     (root / "sources/debian/new.json").write_text(json.dumps(tracker(tar={"CVE-2026-999999": ""})))
     build_feed(root / "sources", root / "new", KEY, day(1), lambda _: None)
@@ -53,24 +55,26 @@ def prepare(sources: Path, root: Path, hosts: int) -> None:
                 ),
             )
         keys = [key for (key,) in lab.db.execute("SELECT key FROM packages_now ORDER BY since")]
+        lab.db.execute("DROP INDEX packages_now_content")  # findings never read it, and it slows the filling
+        messages = []
         for agent in range(1, hosts + 1):
             kernel = f"6.1.0-{agent % VARIANTS}-amd64"
-            lab.host(
-                agent,
-                deb(f"linux-image-{kernel}", f"6.1.{187 + agent % VARIANTS}-1", "linux"),
-                release=kernel,
-            )
-            # The rows are copied, because six million messages would take minutes.
-            chosen = [
-                keys[at + len(real) * chance.randrange(VARIANTS)]
-                for at in chance.sample(range(len(real)), 599)
-            ]
+            image = deb(f"linux-image-{kernel}", f"6.1.{187 + agent % VARIANTS}-1", "linux")
+            events = row_event(OSINFO, **DEBIAN | {"release": kernel}), row_event(PACKAGES, **image)
+            messages += [(agent, each.queue, each.text) for each in map(decode_event, events)]
+        lab.apply(messages=messages)
+        lab.db.execute(
+            "SAVEPOINT copies"
+        )  # the other rows are copied, because their messages would take minutes
+        for agent in range(1, hosts + 1):
+            places = zip(chance.sample(range(len(real)), 599), chance.randbytes(599), strict=True)
             lab.db.execute(
                 "INSERT INTO packages_now (agent, key, content, since, changes, is_initial)"
                 " SELECT ?, key, content, since, 1, 1 FROM packages_now"
                 " WHERE agent = 0 AND key IN (SELECT value FROM json_each(?))",
-                (agent, json.dumps(chosen)),
+                (agent, json.dumps([keys[at + len(real) * (byte % VARIANTS)] for at, byte in places])),
             )
+        lab.db.execute("RELEASE copies")
         lab.apply()
 
 

@@ -14,7 +14,7 @@ from garrison.pipeline.event_batch import Event
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
 from garrison.vulnerabilities.exports import state_document
 from garrison.vulnerabilities.folder_store import VulnerabilityFolder
-from garrison.vulnerabilities.questions import FindingFilter, ListFindingRevisions, ListFindings
+from garrison.vulnerabilities.questions import FindingFilter, ListFindings
 from garrison.vulnerabilities.serve import VulnerabilityService
 from garrison.wire.event_line import agent_in
 
@@ -97,8 +97,7 @@ def state_sources(node: Node) -> StateSources:
     async def revisions() -> dict[str, str] | None:
         if not node.vulnerabilities.has_feed:
             return None
-        found: dict[str, str] = await node.vulnerabilities.ask(ListFindingRevisions())
-        return found
+        return await node.vulnerabilities.revisions()
 
     async def findings(identity: str) -> Iterable[Document]:
         page = await node.vulnerabilities.ask(ListFindings(FindingFilter(agents=[int(identity)])))
