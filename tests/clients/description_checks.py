@@ -11,3 +11,6 @@ def form_is_as_described(ctx, response, case):
     is_valid = case.meta is not None and case.meta.generation.mode.is_positive
     if is_valid and response.status_code == 400:
         assert "error" in response.json(), f"valid by the description, refused: {response.text[:300]}"
+
+
+schemathesis.serializer.alias("application/x-protobuf", "application/octet-stream")
