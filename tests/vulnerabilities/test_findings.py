@@ -217,3 +217,11 @@ def test_the_rules_of_4_x_take_the_events(lab: FindingLab) -> None:
     events += [exports.alert_event(replace(finding, severity=each), "Active") for each in judged.SEVERITIES]
     rules = [answer_all(full_program(), [each], "vulnerability-detector")["rule_id"] for each in events]
     assert rules == ["23502", "23504", "23503", "23504", "23505", "23506"]
+
+
+def test_equal_packages_differ_by_the_running_kernel(lab: FindingLab) -> None:
+    for agent, running in ((5, 1), (6, 3), (7, 1)):
+        lab.host(
+            agent, deb("linux-image-6.1.0-1-amd64", "6.1.1-1", "linux"), release=f"6.1.0-{running}-amd64"
+        )
+    assert found(lab, cve=D) == [(5, D), (7, D)]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
 from itertools import islice
 
@@ -28,14 +29,10 @@ def _only_in(host: JudgedHost | None, other: JudgedHost | None) -> list[tuple[Ju
     others = other.packages if other else ()
     unchanged = {each.digest for each in others}
     changed = [each for each in (host.packages if host else ()) if each.digest not in unchanged]
-    lineages = {each.lineage for each in changed}
-    known = {
-        (each.lineage, cve)
-        for each in (others if changed else ())
-        if each.lineage in lineages
-        for cve in each.flaws
-    }
-    found = [(each, cve) for each in changed for cve in each.flaws if (each.lineage, cve) not in known]
+    lineages = defaultdict(list)
+    for each in others if changed else ():
+        lineages[each.lineage].append(each.flaws)
+    found = [(each, cve) for each in changed for cve in set(each.flaws).difference(*lineages[each.lineage])]
     return sorted(found, key=lambda pair: pair[0].flaws[pair[1]].risk, reverse=True)
 
 

@@ -153,6 +153,10 @@ def installed_package(cells: Cells) -> InstalledPackage:
     )
 
 
+def _identity(platform: HostPlatform, cells: Cells) -> tuple[object, ...]:
+    return platform.release, *map(cells.get, ("name", "version", "source", "vendor", "architecture"))
+
+
 class FleetJudge:
     """The verdicts of one feed."""
 
@@ -166,7 +170,7 @@ class FleetJudge:
         """Return the verdicts about a package row; None if it has neither a flaw nor an obstacle."""
         if cells["format"] != format_of(platform.release):
             return None
-        key = platform.release, *map(cells.get, ("name", "version", "source", "vendor", "architecture"))
+        key = _identity(platform, cells)
         for known in (key, (*key, platform.kernel)):
             if known in self._judged:
                 return self._judged[known]
@@ -181,6 +185,10 @@ class FleetJudge:
             judged = JudgedPackage(platform.release, *names, is_system, flaws, obstacle)
         self._judged[(*key, platform.kernel) if case.depends_on_kernel else key] = judged
         return judged
+
+    def depends_on_kernel(self, platform: HostPlatform, cells: Cells) -> bool:
+        """Return whether the row that was just judged can get other verdicts with another running kernel."""
+        return (*_identity(platform, cells), platform.kernel) in self._judged
 
     def _flaws_of(self, case: PackageCase) -> dict[str, PackageFlaw]:
         if (flaws := self._flaws.get(key := case.comparison)) is None:
@@ -202,7 +210,7 @@ class HostScan:
         self.judge = judge
         self.hosts = hosts
         self._rows: dict[int, Cells] = {}
-        self._platforms: dict[HostPlatform, tuple[set[int], dict[int, JudgedPackage]]] = {}
+        self._releases: dict[str, tuple[set[int], dict[int, JudgedPackage]]] = {}
 
     def os_row(self, agent: int, as_of: int | None) -> Cells | None:
         """Return the host's row of `osinfo`."""
@@ -224,19 +232,21 @@ class HostScan:
         )
 
     def _packages(self, platform: HostPlatform, ids: set[int]) -> tuple[JudgedPackage, ...]:
-        seen, flawed = self._platforms.setdefault(platform, (set(), {}))
+        seen, flawed = self._releases.setdefault(platform.release, (set(), {}))
         if len(self._rows) > MAX_REMEMBERED:
             self._rows = {}
         new, room = ids - seen, MAX_HOST_FINDINGS
         if unread := new.difference(self._rows):
             self._rows.update((each.id, each.cells) for each in self.hosts.contents(PACKAGES, unread))
         for content in sorted(new):
+            flawed.pop(content, None)  # a kernel package has the verdicts of the former host
             if room < 0:
-                break
-            seen.add(content)
+                continue
             if judged := self.judge.package(platform, self._rows[content]):
                 flawed[content] = judged
                 room -= len(judged.flaws)
+            if not self.judge.depends_on_kernel(platform, self._rows[content]):
+                seen.add(content)
         found = tuple(dict.fromkeys(map(flawed.__getitem__, sorted(flawed.keys() & ids))))
         if room >= 0 and sum(map(len, map(attrgetter("flaws"), found))) <= MAX_HOST_FINDINGS:
             return found

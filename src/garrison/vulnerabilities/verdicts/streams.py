@@ -64,7 +64,7 @@ class StreamGuide:
         return bool(streams & self._streams_of(version))
 
     def _is_possible(self, statement: AdvisoryStatement, name: str, version: str) -> bool:
-        module = statement.stream.partition(":")[0]
+        module = statement.stream.partition(":")[0].removesuffix("-devel")
         has_one_stream = module[-1:].isdigit() and name.startswith(module + "-")  # such as python39
         if has_one_stream or _is_named_after(statement.stream, version):
             return True
