@@ -44,6 +44,7 @@ DRAINED = DrainProgress(state="draining", agents=7, moved=3, under_way=2, straye
 
 
 DIFFERENCE = "--- before\n+++ after\n@@ -1 +1 @@\n-<logall>no</logall>\n+<logall>yes</logall>\n"
+CVE = "CVE-2024-3094"
 JOB = order_of(RehearsalTask(files={"etc/rules/old.xml": None})).header
 HELD = "etc/rules/local_rules.xml"
 
@@ -174,6 +175,7 @@ NAMED: dict[str, Callable[[Scene], Sequence[str]]] = {
     "/groups/{group}": lambda scene: ["default"],
     "/groups/{group}/files/{file}": lambda scene: ["default/files/agent.conf"],
     "/rules/rehearsals/{job}": lambda scene: [JOB.id],
+    "/vulnerabilities/cves/{cve}": lambda scene: [CVE],
     "/roles/{id}": lambda scene: ["1"],
     "/rules/{id}": lambda scene: ["5710"],
     "/rules/files/{kind}/{name}": lambda scene: [
@@ -209,8 +211,8 @@ def pages(scene: Scene) -> Iterator[str]:
             continue
         if path in ASKED:
             yield from (f"{path}?{query.format(node=scene.view.nodes[-1].name)}" for query in ASKED[path])
-        elif path.startswith(("/agents/{id}", "/hosts/{id}")):
-            yield from [path.format(id="001")] if scene.agents else []
+        elif path.startswith(("/agents/{id}", "/hosts/{id}", "/vulnerabilities/hosts/{id}")):
+            yield from [path.format(id="001", cve=CVE)] if scene.agents else []
         elif "{" in path:
             yield from (path.partition("{")[0] + name for name in NAMED[path](scene))
         else:
@@ -227,6 +229,8 @@ async def test_every_page_is_there(tmp_path: Path, name: str) -> None:
         lab.node.cluster.held[HELD] = [b"<group/>", b"<group name='old'/>"]
         found = {path: (await lab.ask("GET", path)).status for path in pages(SCENES[name])}
         assert len(found) > 30
+        if SCENES[name].agents:  # the played cluster has no findings, so it refuses to explain one
+            assert found.pop(f"/vulnerabilities/hosts/001/cves/{CVE}") == 400
         assert {path: status for path, status in found.items() if status != 200} == dict.fromkeys(
             REDIRECTS, 303
         )
