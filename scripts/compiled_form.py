@@ -137,8 +137,8 @@ class CompiledWheel(BuildHookInterface[Any]):
         return self._is_quick() or os.environ.get("GARRISON_COMPILE") == "1"
 
     def dependencies(self) -> list[str]:
-        """Return the build requirements besides hatchling."""
-        return ["mypy[mypyc]>=2.4"] if self._is_wanted() else []
+        """Return the build requirements besides hatchling. mypyc needs the types of the product's libraries."""
+        return ["mypy[mypyc]>=2.4", *self.metadata.core.dependencies] if self._is_wanted() else []
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         """Compile the modules before the wheel is written."""

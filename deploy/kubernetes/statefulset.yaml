@@ -6,7 +6,7 @@ spec:
   replicas: 3
   serviceName: garrison-nodes
   podManagementPolicy: Parallel  # the first node needs a second one for a majority
-  minReadySeconds: 20  # a restarted member catches up before the next one stops
+  minReadySeconds: 60  # a restarted member gets its name and catches up before the next one stops
   selector:
     matchLabels: {app.kubernetes.io/name: garrison}
   template:

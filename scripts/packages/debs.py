@@ -81,7 +81,10 @@ class DebianBuild:
         shutil.rmtree(self._stage, ignore_errors=True)
         if not self._python.with_name("pip").exists():
             run(sys.executable, "-m", "venv", self._work / "tools")
-        self._install("".join(locked(self._source, ["hatchling", "mypy", "setuptools"]).values()))
+        tools = {"hatchling"}
+        if os.environ.get("GARRISON_COMPILE"):  # mypyc needs the types of the libraries
+            tools |= {"mypy", "setuptools", *server_libraries(self._source)}
+        self._install("".join(locked(self._source, tools).values()))
         run(self._python, "-m", "hatchling", "build", "-t", "wheel", "-d", self._stage, cwd=self._source)
         (wheel,) = self._stage.glob("*.whl")
         return wheel

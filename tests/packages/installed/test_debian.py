@@ -65,6 +65,17 @@ def test_low_ports_private_logs_and_child_processes_work(machine: Machine) -> No
     )
 
 
+def test_the_confined_agent_can_inspect_the_host(machine: Machine) -> None:
+    """The scans need the settings of sshd, and the process behind a port of root."""
+    folder = "/run/systemd/system/garrison-agent.service.d"
+    machine.sh(f"""mkdir {folder}; cat >{folder}/checks.conf <<END
+[Service]
+ExecStartPre=/usr/sbin/sshd -T
+ExecStartPre=sh -c 'ss -ltnp | grep sshd'
+END
+systemctl daemon-reload; systemctl restart garrison-agent; rm -r {folder}; systemctl daemon-reload""")
+
+
 def test_commands_of_root_leave_no_files_of_root(machine: Machine) -> None:
     machine.sh(
         "/var/lib/garrison/bin/agent_groups -a -g web -q; garrison backup saved.tar.gz; garrison restore saved.tar.gz"
