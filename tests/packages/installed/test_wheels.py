@@ -31,8 +31,8 @@ m/bin/garrison-control stop
 @pytest.mark.parametrize("python", os.environ.get("GARRISON_PYTHONS", sys.executable).split())
 def test_a_node_from_the_source_package_raises_an_alert(python: str, tmp_path: Path) -> None:
     (sources,) = (ROOT / "dist").glob("garrison-*.tar.gz")
-    run(python, "-m", "venv", "--without-pip", tmp_path)
-    run(sys.executable, "-m", "pip", "--python", tmp_path, "install", "--no-compile", sources)
+    run(python, "-m", "venv", tmp_path)
+    run(tmp_path / "bin/pip", "install", "--no-compile", sources)
     private = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
     run(*private, "env", "-C", tmp_path, f"PATH={tmp_path}/bin:{os.environ['PATH']}", "bash", "-ec", NODE)
 
