@@ -97,7 +97,8 @@ def _unit_state(node: Node, uptime_s: float) -> UnitState:
     master, members = node.lease.holder(), node.membership.current()
     if not master and len(members) > 1:
         is_started = node.is_ready or (not node.registry.has_view and uptime_s > ALONE_AFTER_S)
-        return UnitState(is_started, f"No master: waiting for a majority of {', '.join(members)}")
+        reason = node.status.refusal() or f"waiting for a majority of {', '.join(members)}"
+        return UnitState(is_started, f"No master: {reason}")
     if not node.is_ready:
         return UnitState(False, "Loading the data of the cluster")
     return UnitState(True, f"Running; the master is {master or 'away'}")

@@ -134,7 +134,7 @@ class NodeStatus:
             parts=[PartStatus(name, is_up) for name, is_up in self._running().items()],
             problems=[*alarms, *self._problems(processes)],
             alarms=alarms,
-            refusal=self._refusal(),
+            refusal=self.refusal(),
             agents=self._connected(),
             max_agents=agents.max_agents() if agents is not None else 0,
             waiting=agents.waiting() if agents is not None else 0,
@@ -185,7 +185,7 @@ class NodeStatus:
             node.analysis.outputs.reason(),
             *(f"no agents are taken: {reason.value}" for reason in self._closed()),
             f"{waiting} agents wait for admission (garrison.admit_per_s)" if waiting else "",
-            self._refusal(),
+            self.refusal(),
             self._engine_problem(),
             node.enrollment.fault() if node.enrollment is not None else "",
             node.membership.fault(),
@@ -208,8 +208,8 @@ class NodeStatus:
         ]
         return [fault for fault in faults if fault]
 
-    def _refusal(self) -> str:
-        """A member with a wrong key reaches its own engine, so only that engine sees the refusal."""
+    def refusal(self) -> str:
+        """Return why the cluster rejects this node. For a member with a wrong key, only its own engine knows it."""
         node = self._node
         if node.engine is None or node.lease.holder() or not (others := node.engine.foreign_members()):
             return node.link.refusal

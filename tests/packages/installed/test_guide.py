@@ -51,13 +51,15 @@ def test_three_machines_by_copying_commands() -> None:
         first.wait(status + active_agents(3))
 
 
-def test_the_ansible_role_changes_nothing_in_a_second_run() -> None:
+def test_the_ansible_role_installs_repeats_and_upgrades() -> None:
     with booted("debian12", "debian13", "tools13", "debian12") as machines:
-        first, _, controller, web = machines
+        first, second, controller, web = machines
         key = controller.sh("ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519; cat .ssh/id_ed25519.pub")
         for machine in machines:
             machine.sh(f"mkdir -p .ssh; echo '{key}' >.ssh/authorized_keys")
-        controller.sh("ssh-keyscan 10.0.0.{1..4} >.ssh/known_hosts; cp -r /mnt/deploy .; ln -s /mnt/dist")
+        controller.sh(
+            "ssh-keyscan 10.0.0.{1..4} >.ssh/known_hosts; cp -r /mnt/deploy .; mkdir dist; cp -r /mnt/dist/debian* dist"
+        )
         (commands,) = blocks("Ansible")
         play = commands.splitlines()[-1]
         assert "at least 32" in controller.sh(
@@ -72,3 +74,13 @@ def test_the_ansible_role_changes_nothing_in_a_second_run() -> None:
         assert cluster_key not in again + first.sh("journalctl")
         web.sh("test ! -e /usr/lib/garrison/bin/nats-server; garrison check-config")
         assert "garrison-manager" in web.sh("! garrison node")
+
+        version = "dpkg-query -Wf '${Version}' garrison-manager"
+        newest = first.sh(version)
+        first.sh(f"sed -i 's/{newest}/0.1/' /var/lib/dpkg/status")  # makes the same packages an upgrade
+        second.sh("systemctl stop garrison-manager")
+        refusal = controller.sh(f"cd deploy/ansible; ! {play} -e garrison_check_retries=1")
+        assert "node-2" in refusal and first.sh(version) == "0.1"
+        second.sh("systemctl start garrison-manager")
+        controller.sh(f"cd deploy/ansible; {play} --limit node-1")
+        assert first.sh(version) == newest

@@ -20,7 +20,7 @@ garrison init agent --home a --manager 127.0.0.1 --name web --password secret --
 m/bin/garrison-control start
 a/bin/garrison-control start
 echo 'Dec 25 10:00:00 web sshd[9]: Invalid user eve from 192.0.2.7 port 1' >>web.log
-timeout 120 sh -c 'until garrison search --export jsonl | grep 192.0.2.7; do sleep 2; done'
+timeout 120 sh -c 'until garrison search --home m --export jsonl | grep 192.0.2.7; do sleep 2; done'
 curl -fsSkL https://127.0.0.1:8443 | grep Garrison
 a/bin/garrison-control stop
 m/bin/garrison-control stop

@@ -6,6 +6,10 @@ garrison_password: "{{ (('password:' ~ garrison_secret) | hash('sha256'))[:32] }
 # The folder on the controller with one version of the packages for this host.
 garrison_packages: "{{ role_path }}/../../../../dist/debian{{ ansible_facts.distribution_major_version }}"
 
+# Before the upgrade of a manager, `garrison cluster upgrade --check` must succeed. It is repeated every 10 seconds.
+garrison_check_upgrade: "{{ groups.garrison_managers | length >= 3 }}"
+garrison_check_retries: 30
+
 # The following values apply when the role creates a home folder. It never overwrites a configuration.
 # Nodes and agents reach a manager at its `garrison_address`, or else at the address that Ansible uses.
 garrison_nodes: >-

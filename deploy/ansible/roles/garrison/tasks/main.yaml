@@ -18,13 +18,29 @@
     mode: "0644"
   loop: "{{ garrison_package_names }}"
 
-# The module `apt` checks each file alone, so it cannot upgrade packages that need each other's exact version.
+- name: Find the packages that would change
+  ansible.builtin.command: apt-get install --simulate {{ garrison_copies }}
+  register: garrison_plan
+  changed_when: false
+
+- name: Wait until the cluster can spare this manager
+  ansible.builtin.command:
+    cmd: garrison cluster upgrade --check --home /var/lib/garrison
+    removes: /var/lib/garrison/etc/ossec.conf
+  when: garrison_check_upgrade | bool and 'Inst garrison-manager [' in garrison_plan.stdout
+  register: garrison_check
+  until: garrison_check.rc == 0
+  retries: "{{ garrison_check_retries }}"
+  delay: 10
+  changed_when: false
+
+# One call installs all packages, because they need each other's exact version.
 - name: Install the packages
   ansible.builtin.command:
-    cmd: apt-get install -y -o DPkg::Lock::Timeout=120 {% for name in garrison_package_names %} /var/cache/garrison-{{ name }}.deb{% endfor %}
-  environment: {DEBIAN_FRONTEND: noninteractive, LC_ALL: C}
-  register: garrison_installation
-  changed_when: "'Setting up garrison-' in garrison_installation.stdout"
+    cmd: apt-get install -y -o DPkg::Lock::Timeout=120 {{ garrison_copies }}
+  environment: {DEBIAN_FRONTEND: noninteractive}
+  when: "'Conf garrison-' in garrison_plan.stdout"
+  changed_when: true
 
 - name: Set up the manager
   ansible.builtin.include_tasks: service.yaml
