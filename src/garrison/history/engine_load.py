@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import glob
 import os
+import tempfile
 from collections.abc import Iterable
 from io import BytesIO
 from pathlib import Path
+from typing import IO
 
 import duckdb
 
@@ -35,11 +37,18 @@ def file_list(paths: Iterable[Path]) -> list[str]:
     return [glob.escape(str(path.resolve())) for path in paths]
 
 
+def _unnamed_file() -> IO[bytes]:
+    """Return a file in memory, or a temporary one if this Python lacks the call, as that of conda-forge does."""
+    if hasattr(os, "memfd_create"):
+        return os.fdopen(os.memfd_create("lines"), "wb")
+    return tempfile.TemporaryFile("wb")
+
+
 class HistoryEngine:
     """A locked connection: it opens no other file, loads no extension and changes no setting."""
 
     def __init__(self, logs: Path, max_memory: str = MAX_MEMORY) -> None:
-        self._lines = os.fdopen(os.memfd_create("lines"), "wb")
+        self._lines = _unnamed_file()
         self.lines_path = f"/dev/fd/{self._lines.fileno()}"
         self.duck = duckdb.connect(config={**_SETTINGS, "memory_limit": max_memory})
         self.duck.execute(
