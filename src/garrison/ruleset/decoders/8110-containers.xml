@@ -1,7 +1,7 @@
 <!--
   Container engines and Kubernetes:
     dockerd[411]: time="2026-11-25T10:00:00.1Z" level=error msg="Handler for POST /v1.41/containers/create returned error: ..."
-    podman[411]: 2026-11-25 10:00:00.1 +0000 UTC m=+0.05 container start 0123456789ab (image=docker.io/library/nginx:1, name=web)
+    podman[411]: 2026-11-25 10:00:00.1 +0000 UTC m=+0.05 container start 0123456789ab (image=images.example.org/library/nginx:1, name=web)
     kubelet[411]: E1125 10:00:00.123456     411 pod_workers.go:1300] "Error syncing pod, skipping" err="failed to ..."
   The audit log of the Kubernetes API is JSON; the JSON decoder reads it.
 -->
