@@ -1,15 +1,12 @@
-"""The messages between a node and its writer process: a length of four bytes, then msgpack. Pure."""
+"""The messages between a node and its writer process, sent as msgpack. Pure."""
 
 from __future__ import annotations
 
 from datetime import datetime
 
-import msgspec
 from msgspec import Struct
 
 from garrison.hosts.writing.batch import BatchOutcome, LogPosition
-
-LENGTH_BYTES = 4
 
 
 class ApplyEntries(Struct, tag=True):
@@ -27,7 +24,7 @@ class OpenStore(Struct, tag=True):
 
 
 class WriterReply(Struct):
-    """The result of an order. The process ends after a `fault`. `warnings` are for the node's log."""
+    """The result of an order. The node ends the process after a `fault`. `warnings` are for the node's log."""
 
     position: LogPosition = LogPosition()
     outcomes: list[BatchOutcome] = []
@@ -36,9 +33,3 @@ class WriterReply(Struct):
 
 
 WriterOrder = ApplyEntries | OpenStore
-
-
-def frame_of(message: WriterOrder | WriterReply) -> bytes:
-    """Return a message with its length."""
-    content = msgspec.msgpack.encode(message)
-    return len(content).to_bytes(LENGTH_BYTES) + content

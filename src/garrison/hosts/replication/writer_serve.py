@@ -6,7 +6,6 @@ lock for each statement, and a busy node returns it only after 5 ms.
 
 from __future__ import annotations
 
-import signal
 import sqlite3
 import sys
 from contextlib import closing
@@ -15,12 +14,11 @@ from pathlib import Path
 import msgspec
 
 from garrison.ground.errors import PeerError, StoreError
+from garrison.ground.request_process import serve_requests
 from garrison.hosts.replication.writer_orders import (
-    LENGTH_BYTES,
     ApplyEntries,
     WriterOrder,
     WriterReply,
-    frame_of,
 )
 from garrison.hosts.schema import moment_of
 from garrison.hosts.writing.batch import BATCH_FORMAT, decode_host_batch
@@ -42,37 +40,49 @@ def _apply(writer: HostWriter, order: ApplyEntries) -> WriterReply:
     return reply
 
 
-def _send(reply: WriterReply) -> None:
-    sys.stdout.buffer.write(frame_of(reply))
-    sys.stdout.buffer.flush()
+class _WrittenFile:
+    """The store at `path`. The first order opens it, so that the node learns the reason of a failure."""
 
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._db: sqlite3.Connection | None = None
+        self._writer: HostWriter | None = None
 
-def _serve(db: sqlite3.Connection) -> None:
-    writer, decode = HostWriter(db), msgspec.msgpack.Decoder(WriterOrder).decode
-    while length := sys.stdin.buffer.read(LENGTH_BYTES):
-        order = decode(sys.stdin.buffer.read(int.from_bytes(length)))
+    def answer(self, request: bytes) -> bytes:
+        """Return the reply to an order. A damaged file is moved aside, so that the next process starts anew."""
+        try:
+            reply = self._carry_out(msgspec.msgpack.decode(request, type=WriterOrder))
+        except (sqlite3.Error, StoreError, PeerError, OSError) as error:
+            self.close()
+            reply, path = WriterReply(fault=str(error)), self._path
+            if getattr(error, "sqlite_errorcode", 0) & 0xFF in (
+                sqlite3.SQLITE_CORRUPT,
+                sqlite3.SQLITE_NOTADB,
+            ):
+                reply.fault += f"; it was moved to {path.replace(path.with_suffix('.damaged')).name}"
+        return msgspec.msgpack.encode(reply)
+
+    def _carry_out(self, order: WriterOrder) -> WriterReply:
+        db = self._db = self._db or open_store(self._path)
+        self._writer = self._writer or HostWriter(db)
         if isinstance(order, ApplyEntries):
-            _send(_apply(writer, order))
-            continue
+            return _apply(self._writer, order)
         if order.replacement:
             replace_store(db, Path(order.replacement))
-            writer = HostWriter(db)
-        _send(WriterReply(writer.position))
+            self._writer = HostWriter(db)
+        return WriterReply(self._writer.position)
+
+    def close(self) -> None:
+        """Close the file, and drop an unfinished transaction."""
+        if self._db is not None:
+            self._db.close()
+        self._db = self._writer = None
 
 
 def main() -> None:
-    """Serve the node. A damaged file is moved aside, so that the next process starts anew."""
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.SIG_IGN)  # the node ends this process
-    path = Path(sys.argv[1])
-    try:
-        with closing(open_store(path)) as db:
-            _serve(db)
-    except (sqlite3.Error, StoreError, PeerError, OSError) as error:
-        fault = str(error)
-        if getattr(error, "sqlite_errorcode", 0) & 0xFF in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB):
-            fault += f"; it was moved to {path.replace(path.with_suffix('.damaged')).name}"
-        _send(WriterReply(fault=fault))
+    """Serve the node."""
+    with closing(_WrittenFile(Path(sys.argv[1]))) as file:
+        serve_requests(file.answer)
 
 
 if __name__ == "__main__":
