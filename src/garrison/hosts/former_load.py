@@ -14,7 +14,7 @@ from typing import Any
 from garrison.analysis.modules.assessment_results import MAX_CHECKS, AssessedPolicy
 from garrison.ground.limits.rate import RateLimit
 from garrison.hosts.reader_load import connect_readonly, rows_at
-from garrison.hosts.schema import SECOND
+from garrison.hosts.schema import SECOND, agent_number
 from garrison.hosts.tables import SCA_CHECKS, SCA_POLICIES
 
 log = logging.getLogger(__name__)
@@ -39,7 +39,7 @@ class StoredStates:
             return found
         checks, policies = (rows_at(table, int(at * SECOND)) for table in (SCA_CHECKS, SCA_POLICIES))
         where = f"WHERE agent = ? AND policy_id = ? AND since > ? LIMIT {MAX_CHECKS}"
-        values = int(agent), policy_id, int(after * SECOND)
+        values = agent_number(agent.decode()), policy_id, int(after * SECOND)
         for check, result, scan in self._query(f"SELECT id, result, checksum FROM {checks} {where}", values):
             found.results[str(check)] = result or "", scan
         for digest, file_digest in self._query(f"SELECT hash, hash_file FROM {policies} {where}", values):
@@ -49,7 +49,9 @@ class StoredStates:
     def has_finding(self, agent: bytes, text: bytes, at: float) -> bool:
         key = "(SELECT id FROM row_keys WHERE text = ?)"
         statement = f"SELECT 1 FROM rootcheck_now WHERE agent = ? AND key = {key} AND since <= ?"
-        return agent.isdigit() and bool(self._query(statement, (int(agent), text, int(at * SECOND))))
+        return agent.isdigit() and bool(
+            self._query(statement, (agent_number(agent.decode()), text, int(at * SECOND)))
+        )
 
     def _query(self, statement: str, values: tuple[object, ...]) -> list[Any]:
         try:

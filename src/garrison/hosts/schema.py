@@ -48,15 +48,25 @@ CREATE TABLE host_tables (
 CREATE INDEX host_tables_changed ON host_tables (name, changed, rows, erased); -- covers the counts of hosts
 """
 
+_PER_EXTRA_ZERO, _MAX_EXTRA_ZEROS = 10**9, 5
+"""The id of an agent that can connect has three to eight digits."""
+
 
 def store_path(root: Path) -> Path:
     """Return the file of the host states in a home folder."""
     return root / "queue/hosts/states.db"
 
 
+def agent_number(identity: str) -> int:
+    """Return the number of an agent in the store. `0001` and `001` are different agents, so their numbers differ."""
+    number = int(identity)
+    return number + max(0, len(identity) - len(f"{number:03d}")) * _PER_EXTRA_ZERO
+
+
 def agent_text(agent: int) -> str:
-    """Return an agent's id as the registry writes it."""
-    return f"{agent:03d}"
+    """Return an agent's id as the registry writes it; the reverse of `agent_number`."""
+    zeros, number = divmod(agent, _PER_EXTRA_ZERO)
+    return f"{'0' * zeros}{number:03d}" if zeros <= _MAX_EXTRA_ZEROS else str(agent)
 
 
 def moment_of(at: datetime) -> int:

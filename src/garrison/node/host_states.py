@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from garrison.cluster.control.delivery_client import Delivery
 from garrison.ground.questions import Document
 from garrison.hosts.replication.serve import HostDependencies, HostStates
+from garrison.hosts.schema import agent_number
 from garrison.hosts.writing.batch import QUEUES
 from garrison.outputs.states.ports import StateSources
 from garrison.pipeline.event_batch import Event
@@ -100,7 +101,7 @@ def state_sources(node: Node) -> StateSources:
         return await node.vulnerabilities.revisions()
 
     async def findings(identity: str) -> Iterable[Document]:
-        page = await node.vulnerabilities.ask(ListFindings(FindingFilter(agents=[int(identity)])))
+        page = await node.vulnerabilities.ask(ListFindings(FindingFilter(agents=[agent_number(identity)])))
         return map(state_document, page.items)
 
     cluster = node.config.cluster

@@ -73,7 +73,7 @@ class FindingDecision(Struct, frozen=True, kw_only=True):
     def scope(self) -> str:
         """`fleet`, `group:NAME` or `agent:ID`."""
         return (
-            f"agent:{int(self.agent):03d}" if self.agent else f"group:{self.group}" if self.group else "fleet"
+            f"agent:{self.agent.zfill(3)}" if self.agent else f"group:{self.group}" if self.group else "fleet"
         )
 
     def holds_at(self, at: datetime) -> bool:

@@ -9,6 +9,7 @@ import msgspec
 from garrison.ground.errors import FabricError, Refused
 from garrison.ground.questions import T, encode
 from garrison.ground.request_process import RequestProcess
+from garrison.hosts.schema import agent_number
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
 from garrison.vulnerabilities.feeds.model import FeedError
 from garrison.vulnerabilities.findings.messages import FindingContext, FindingReply, FindingRequest
@@ -50,7 +51,7 @@ class FindingClient:
         groups: dict[str, set[int]] = {each.group: set() for each in deps.folder.decisions() if each.group}
         for agent in deps.registry.agents() if groups else ():
             for name in groups.keys() & agent.groups:
-                groups[name].add(int(agent.id))
+                groups[name].add(agent_number(agent.id))
         members = {name: frozenset(agents) for name, agents in groups.items()}
         return FindingContext(deps.clock.now(), deps.folder.copy_of(feed).name, members)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import sqlite3
 import threading
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -15,8 +16,8 @@ from garrison.api.hosts.kinds import KINDS
 from garrison.api.hosts.match import VersionBound
 from garrison.ground.tasks import start
 from garrison.hosts.reader_load import HostReader
-from garrison.hosts.schema import moment_of
-from garrison.hosts.tables import FILES, PORTS
+from garrison.hosts.schema import agent_number, moment_of
+from garrison.hosts.tables import FILES, PACKAGES, PORTS
 from tests.api.hosts.lab import TCP, day, host_api
 from tests.hosts.lab import line
 from tests.support.played import played
@@ -187,3 +188,18 @@ async def test_limits_of_size_and_time(tmp_path: Path, monkeypatch: pytest.Monke
             api.store.put(1, FILES, path=f"/{number}" + "x" * 900)
         assert await api.error("/syscheck/001") == 1405
         assert len(await api.items("/syscheck/001", limit=2)) == 2
+
+
+@played
+async def test_an_id_with_more_zeros_is_another_host(tmp_path: Path) -> None:
+    async with host_api(tmp_path) as api:
+        agents = api.node.agents.table
+        agents["0001"] = replace(agents["001"], id="0001", name="twin")
+        api.store.put(agent_number("0001"), PACKAGES, name="own")
+        api.store.put(agent_number("00000001"), PACKAGES, name="own")
+        policy = {"actions": ["syscollector:read"], "resources": ["agent:id:0001"], "effect": "allow"}
+        token = await api.node.user_with("twin", policy)
+        for path in (HOSTS, "/syscollector/0001/packages"):
+            assert await api.lines(path, "agent_id name", token=token) == ["0001 own"]
+        assert await api.items(f"{HOSTS}/0001/changes", token=token, kinds="users") == []
+        assert await api.lines(HOSTS, "agent_id", match="own") == ["0001", "00000001"]

@@ -14,7 +14,7 @@ from garrison.api.http.errors import failure
 from garrison.api.http.parameters import Parameter
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.hosts.schema import SECOND, agent_text
+from garrison.hosts.schema import SECOND, agent_number, agent_text
 
 _TIME = formats.form("moment", f"now|{alert_filter.MOMENT.pattern.pattern}", alert_filter.MOMENT.maximum)
 
@@ -49,7 +49,7 @@ def readable_agents(call: Call, api: Api, action: str, failures: Failures) -> li
     given = [call["agent_id"]] if "agent_id" in call.values else call["agents_list"]
     if not given and call.rights.allows_all(action, "agent:id"):
         return None
-    return [int(row.agent.id) for row in selected(call, api, action, given, failures)]
+    return [agent_number(row.agent.id) for row in selected(call, api, action, given, failures)]
 
 
 def selection_of(call: Call, kind: HostKind, agents: Sequence[int] | None) -> RowSelection:
@@ -63,6 +63,6 @@ def selection_of(call: Call, kind: HostKind, agents: Sequence[int] | None) -> Ro
 
 
 def identity_of(api: Api, number: int) -> tuple[str, str]:
-    """Return the id and the name of an agent. An id may have more leading zeros than three digits need."""
-    found = (api.agents.agent(f"{number:0{width}}") for width in range(3, formats.NEW_ID.maximum + 1))
-    return next(((agent.id, agent.name) for agent in found if agent), (agent_text(number), ""))
+    """Return the id and the name of an agent."""
+    agent = api.agents.agent(identity := agent_text(number))
+    return identity, agent.name if agent else ""

@@ -131,7 +131,7 @@ def value_page(
             f"FROM ({holders}) GROUP BY value"
         )
     item = (
-        f"json_array(json(value), hosts, is_exact, substr(agents, 1, {10 * MAX_EXAMPLES}), count(*) OVER ())"
+        f"json_array(json(value), hosts, is_exact, substr(agents, 1, {11 * MAX_EXAMPLES}), count(*) OVER ())"
     )
     order = f"hosts {'ASC' if is_rare_first else 'DESC'}, value"
     found = rows.fetch(f"SELECT {item} AS item FROM ({counted}) ORDER BY {order} {_window(options)}")

@@ -10,7 +10,7 @@ from functools import lru_cache
 import msgspec
 
 from garrison.api.agents.views import Answer, required_row, selected
-from garrison.api.hosts.arguments import identity_of, readable_agents, selection_of, start_in
+from garrison.api.hosts.arguments import readable_agents, selection_of, start_in
 from garrison.api.hosts.kinds import HostKind
 from garrison.api.hosts.pages_load import changed_span, row_page, with_changes
 from garrison.api.hosts.rows_load import SelectedRows, demand_kept
@@ -23,7 +23,7 @@ from garrison.api.ports import Api
 from garrison.ground.query import Clause, Condition, OrCondition
 from garrison.ground.questions import Document
 from garrison.hosts.reader_load import HostReader
-from garrison.hosts.schema import time_of
+from garrison.hosts.schema import agent_number, agent_text, time_of
 
 HASHES = ("md5", "sha1", "sha256")
 FIRST_WITH_SYNCHRONIZATION = (3, 12)
@@ -70,7 +70,7 @@ def _list_rows(listed: StockList, call: Call, api: Api, hosts: HostReader) -> An
         options = replace(options, select=_SUMMARY)
     is_kept = not options.distinct or listed.kept in call.values
     page = row_page(rows, options, listed.order, [listed.kept, "change", "change_time"] if is_kept else [])
-    items = page.items if kind.name == "checks" else [_stock_item(api, item) for item in page.items]
+    items = page.items if kind.name == "checks" else [_stock_item(item) for item in page.items]
     return envelope.list_result(items, failures, result_texts("items", "were returned"), page.total)
 
 
@@ -83,10 +83,10 @@ def _filter(name: str, value: str) -> Condition | None:
     return OrCondition(parts=tuple(Clause(field=each, op="=", value=value) for each in names))
 
 
-def _stock_item(api: Api, item: Document) -> Document:
+def _stock_item(item: Document) -> Document:
     """Return an item in the form of 4.x, where most dotted names nest only when two of them share a prefix."""
     if "agent_id" in item:
-        item["agent_id"] = identity_of(api, item["agent_id"])[0]
+        item["agent_id"] = agent_text(item["agent_id"])
     if item.get("perm", "").startswith("{"):
         with suppress(msgspec.DecodeError):  # any other text stays a text
             item["perm"] = msgspec.json.decode(item["perm"], type=_WindowsRights)
@@ -110,7 +110,7 @@ def _places(names: tuple[str, ...]) -> list[tuple[str, str]]:
 
 async def last_scan(kind: HostKind, zone: str, call: Call, api: Api) -> Answer:
     """Return the start and the end of the last scan; the end is null while a scan runs. Error 1701."""
-    agent = int(required_row(call, api, kind.action, call["agent_id"]).agent.id)
+    agent = agent_number(required_row(call, api, kind.action, call["agent_id"]).agent.id)
     facts = await api.hosts.read(lambda hosts: hosts.facts(kind.tables[0], agent))
     moments = {
         "start": facts.scan_start,
@@ -133,5 +133,5 @@ async def clear(kind: HostKind, action: str, call: Call, api: Api) -> Answer:
         elif not is_for_all:  # the agent would send its files again at the next integrity check
             failures.add(row.agent.id, 1015 if version is None else 1760)
     if cleared:
-        await api.hosts.clear([int(each) for each in cleared], kind.tables)
+        await api.hosts.clear([agent_number(each) for each in cleared], kind.tables)
     return envelope.list_result(cleared, failures, result_texts("agents", "were cleared"))

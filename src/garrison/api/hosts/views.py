@@ -36,7 +36,7 @@ from garrison.api.http.routes import Call, Route, route
 from garrison.api.ports import Api
 from garrison.ground.questions import Document
 from garrison.hosts.reader_load import HostReader
-from garrison.hosts.schema import SECOND, moment_of
+from garrison.hosts.schema import SECOND, agent_number, moment_of
 
 RECENT_S = 3600
 """File changes before an alert. Halved, the first steps of an attack are missed; doubled, unrelated changes hide them."""
@@ -153,7 +153,9 @@ def _items(call: Call, api: Api, hosts: HostReader) -> Answer:
 def _summary(call: Call, api: Api, hosts: HostReader) -> Answer:
     host, counts, items = _host(call, api), {}, {}
     for kind in _readable(call, KINDS, host):
-        rows = SelectedRows(hosts, selection_of(call, kind.with_fields(since=SINCE), [int(host.agent.id)]))
+        rows = SelectedRows(
+            hosts, selection_of(call, kind.with_fields(since=SINCE), [agent_number(host.agent.id)])
+        )
         counts[kind.name] = rows.count()
         if kind.name in ("os", "hardware", "policies"):
             items[kind.name] = row_page(
@@ -175,7 +177,7 @@ def _span(call: Call, hosts: HostReader) -> tuple[int, int | None]:
 def _changes(call: Call, api: Api, hosts: HostReader) -> Answer:
     host = _host(call, api)
     found, is_complete = host_changes(
-        hosts, _readable(call, LASTING, host), int(host.agent.id), *_span(call, hosts)
+        hosts, _readable(call, LASTING, host), agent_number(host.agent.id), *_span(call, hosts)
     )
     return _listed(_cut(call, found), is_complete=is_complete)
 
@@ -184,11 +186,13 @@ def _diff(call: Call, api: Api, hosts: HostReader) -> Answer:
     host, (start, end), found = _host(call, api), _span(call, hosts), []
     if call["other"] is None:
         for kind in _readable(call, LASTING, host):
-            found += time_differences(hosts, kind, int(host.agent.id), start, end)
+            found += time_differences(hosts, kind, agent_number(host.agent.id), start, end)
     elif call["from"] is None:
         other = _host(call, api, "other")
         for kind in _readable(call, LASTING, host, other):
-            found += host_differences(hosts, kind, int(host.agent.id), int(other.agent.id), end)
+            found += host_differences(
+                hosts, kind, agent_number(host.agent.id), agent_number(other.agent.id), end
+            )
     else:
         raise failure(1307, "two hosts are compared at one moment; give 'to' without 'from'")
     return _listed(_cut(call, found))
@@ -196,7 +200,7 @@ def _diff(call: Call, api: Api, hosts: HostReader) -> Answer:
 
 def _moment(call: Call, api: Api, hosts: HostReader) -> Answer:
     host, as_of = _host(call, api), moment_in(call, "at")
-    agent, now = int(host.agent.id), moment_of(call.at)
+    agent, now = agent_number(host.agent.id), moment_of(call.at)
     at = now if as_of is None else min(as_of, now)
     active = {
         name: RowSelection(KINDS[name].with_fields(since=SINCE), [agent], as_of)

@@ -98,7 +98,7 @@ async def _list(call: Call, api: Api) -> Document:
 
 async def _publish(call: Call, api: Api, decisions: Sequence[FindingDecision]) -> list[FindingDecision]:
     """Check all decisions, then add them."""
-    decisions = [replace(each, agent=each.agent and f"{int(each.agent):03d}") for each in decisions]
+    decisions = [replace(each, agent=each.agent and each.agent.zfill(3)) for each in decisions]
     _demand(call, api, decisions)
     for each in decisions:
         if each.agent:

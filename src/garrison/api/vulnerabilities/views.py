@@ -18,6 +18,7 @@ from garrison.api.http.parameters import Parameter, flag
 from garrison.api.http.routes import Call, Route, route
 from garrison.api.ports import Api
 from garrison.ground.questions import A, Document, Question, encode, plain
+from garrison.hosts.schema import agent_number
 from garrison.vulnerabilities import exports
 from garrison.vulnerabilities.feeds.model import CVE
 from garrison.vulnerabilities.questions import (
@@ -124,7 +125,7 @@ def named(api: Api, item: object) -> Document:
 
 def host_filter(call: Call, api: Api) -> FindingFilter:
     """Return the filter for the agent in the path. Errors 1701, 4000."""
-    return FindingFilter(agents=[int(required_row(call, api, READ, call["agent_id"]).agent.id)])
+    return FindingFilter(agents=[agent_number(required_row(call, api, READ, call["agent_id"]).agent.id)])
 
 
 async def all_findings(api: Api, wanted: FindingFilter) -> list[HostFinding]:
@@ -149,7 +150,7 @@ def _fleet_filter(call: Call, api: Api, failures: Failures) -> FindingFilter:
         raise failure(1710, f"there is no group {group[:60]!r}")
     if call["agents_list"] or group or not sees_all:
         rows = selected(call, api, READ, call["agents_list"], failures)
-        agents = [int(row.agent.id) for row in rows if not group or group in row.agent.groups]
+        agents = [agent_number(row.agent.id) for row in rows if not group or group in row.agent.groups]
     return _with_values(FindingFilter(agents=agents), call)
 
 
@@ -182,7 +183,9 @@ async def _explain(call: Call, api: Api) -> Document:
 
 async def _export(call: Call, api: Api) -> ApiReply:
     agent = required_row(call, api, READ, call["agent_id"]).agent
-    findings = await all_findings(api, _with_values(FindingFilter(agents=[int(agent.id)], state="all"), call))
+    findings = await all_findings(
+        api, _with_values(FindingFilter(agents=[agent_number(agent.id)], state="all"), call)
+    )
     if call["format"] == "csv":
         suffix, content = "csv", await api.thread_pool(lambda: exports.to_csv(findings))
     else:

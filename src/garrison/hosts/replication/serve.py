@@ -29,7 +29,7 @@ from garrison.hosts.reader_load import read_hosts
 from garrison.hosts.replication.replica_sync import APPENDED, HostReplica
 from garrison.hosts.replication.replies_client import HostReplies
 from garrison.hosts.replication.sender_client import BatchSender
-from garrison.hosts.schema import SECOND, agent_text, moment_of, store_path, time_of
+from garrison.hosts.schema import SECOND, agent_number, agent_text, moment_of, store_path, time_of
 from garrison.hosts.tables import HostTable
 from garrison.hosts.writing.batch import HostBatch, decode_host_batch
 from garrison.hosts.writing.upkeep_store import PRUNE_STEPS
@@ -102,9 +102,7 @@ class HostStates:
     def take(self, agent: str, queue: str, text: bytes, at: float) -> None:
         """Take a message of one of `batch.QUEUES`, which arrived at `at`, in Unix seconds."""
         try:
-            if agent_text(number := int(agent)) != agent:
-                raise PeerError(f"its id is not written as {agent_text(number)}")
-            self._sender.intake.add((number, queue, text), at, self._deps.clock.monotonic())
+            self._sender.intake.add((agent_number(agent), queue, text), at, self._deps.clock.monotonic())
         except PeerError as error:
             self._replies.report(agent, f"a message of queue {queue} is ignored, because {error.reason}")
         self._sender.wakeup.set()
@@ -135,8 +133,8 @@ class HostStates:
 
     def remove(self, agent: str) -> None:
         """Erase the rows of a removed agent soon, if this node is the master."""
-        if self.moment and self._deps.may_delete() and agent == agent_text(int(agent)):
-            self._removed.append(int(agent))
+        if self.moment and self._deps.may_delete():
+            self._removed.append(agent_number(agent))
             self._wakeup.set()
 
     async def run(self, stop: Stop) -> None:

@@ -19,7 +19,7 @@ from garrison.ground.errors import GarrisonError
 from garrison.ground.files import make_folder, write_atomic
 from garrison.ground.tasks import Stop, pause
 from garrison.hosts.reader_load import read_hosts
-from garrison.hosts.schema import store_path
+from garrison.hosts.schema import agent_number, agent_text, store_path
 from garrison.hosts.tables import Cell
 from garrison.outputs.catalog import make_destination
 from garrison.outputs.connection_client import DestinationConnection
@@ -150,7 +150,7 @@ class StateIndexSync:
         if is_check:
             self._revisions = {table.name: {} for table in tables}
         for each in changed:
-            self._revisions[each.table.name][f"{each.agent:03}"] = str(each.changed)
+            self._revisions[each.table.name][agent_text(each.agent)] = str(each.changed)
 
     def _documents(
         self,
@@ -160,7 +160,10 @@ class StateIndexSync:
         findings: Iterable[Mapping[str, Any]] | None,
     ) -> dict[str, bytes]:
         with self._read_hosts() as hosts:
-            rows = [index.document({**row.cells, **about}) for row in hosts.rows(index.table, [int(agent)])]
+            rows = [
+                index.document({**row.cells, **about})
+                for row in hosts.rows(index.table, [agent_number(agent)])
+            ]
         if findings is None:
             return with_ids(agent, rows)
         host = rows[0] if rows else index.document(about)

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from itertools import islice
 
+from garrison.hosts.schema import agent_text
 from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities.exports import alert_event
 from garrison.vulnerabilities.findings.fleet import DecisionBook
@@ -55,7 +56,7 @@ class FindingComparison:
         agents = sorted({each.agent for each in changed if each.agent > self._last_agent})
         events: list[tuple[str, str]] = []
         for count, agent in enumerate(agents, 1):
-            events += [(f"{agent:03d}", text) for text in self._events(agent)]
+            events += [(agent_text(agent), text) for text in self._events(agent)]
             if max(count, len(events)) >= MAX_BATCH:
                 return FindingEvents(events, AlertCursor(self._done, self._target, agent), count)
         return FindingEvents(events, AlertCursor(self._target), len(agents))

@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from garrison.hosts.schema import agent_number
 from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities.decisions import FindingDecision
 from garrison.vulnerabilities.findings.judged import HostScan, JudgedHost, JudgedPackage, PackageFlaw
@@ -35,7 +36,7 @@ class DecisionBook:
     def agents(self, decision: FindingDecision) -> frozenset[int] | None:
         """Return the agents of a decision; None for all."""
         if decision.agent:
-            return frozenset([int(decision.agent)])
+            return frozenset([agent_number(decision.agent)])
         return self._groups.get(decision.group, frozenset()) if decision.group else None
 
     def of_finding(self, agent: int, package: JudgedPackage, cve: str) -> FindingDecision | None:

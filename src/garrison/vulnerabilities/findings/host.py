@@ -6,7 +6,7 @@ from functools import cached_property
 
 from garrison.ground.errors import Refused
 from garrison.hosts.reader_load import HostRow
-from garrison.hosts.schema import END_OF_TIME, SECOND, time_of
+from garrison.hosts.schema import END_OF_TIME, SECOND, agent_text, time_of
 from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities.exports import reference_of
 from garrison.vulnerabilities.feeds.model import format_of
@@ -43,7 +43,9 @@ class HostDossier:
         self._agent = agent
         self._as_of = END_OF_TIME - 1 if as_of is None else as_of
         if (system := scan.os_row(agent, as_of)) is None:
-            raise Refused(f"Agent {agent:03d} has not reported its operating system for that time.", 1307)
+            raise Refused(
+                f"Agent {agent_text(agent)} has not reported its operating system for that time.", 1307
+            )
         self._system = system
         self._platform = platform_of(system)
         self._packages: dict[str, _Versions] = {}
@@ -85,7 +87,7 @@ class HostDossier:
         since, is_first_scan = self.since(package, cve)
         return HostFinding(
             **rating(details, severity),
-            agent=f"{self._agent:03d}",
+            agent=agent_text(self._agent),
             release=package.release,
             package=package.name,
             source=package.source,
@@ -121,7 +123,7 @@ class HostDossier:
                 details,
                 worst.finding.severity if worst and worst.finding else severity_by_score(details.cvss),
             ),
-            agent=f"{self._agent:03d}",
+            agent=agent_text(self._agent),
             release=release,
             kernel=self._platform.kernel,
             feed_built=feed.summary.built,

@@ -12,7 +12,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from garrison.hosts.schema import time_of
+from garrison.hosts.schema import agent_text, time_of
 from garrison.vulnerabilities import reports
 from garrison.vulnerabilities.findings.fleet import DecisionBook, FleetIndex, SharedFlaw
 from garrison.vulnerabilities.findings.host import HostDossier
@@ -122,7 +122,7 @@ class FleetViews:
         items = [
             reports.HostExposure(
                 **unpacked(counts[agent]),
-                agent=f"{agent:03d}",
+                agent=agent_text(agent),
                 release=self._index.hosts[agent].platform.release,
                 not_judged=sorted({each.obstacle for each in self._index.hosts[agent].packages} - {""})[:20],
                 inventory_changed=time_of(self._index.changed[agent]),
@@ -181,7 +181,7 @@ class FleetViews:
         revisions = {}
         for agent in self._index.chosen(self._wanted.agents):
             if marks := [each.digest for each in self._index.hosts[agent].packages if each.flaws]:
-                revisions[f"{agent:03d}"] = hashlib.sha256(
+                revisions[agent_text(agent)] = hashlib.sha256(
                     b"".join(sorted(marks + decided[agent]))
                 ).hexdigest()[:16]
         return revisions
