@@ -182,6 +182,9 @@ async def test_assessment(tmp_path: Path) -> None:
             "cis",
             "pci",
         ]
+        assert await api.items(checks, select="condition,reason,registry", distinct=True) == [
+            {"condition": "all", "reason": ""}
+        ]
         assert await api.items("/sca/001/checks/c") == []
 
 
@@ -221,3 +224,9 @@ async def test_hostile_values_of_an_agent_break_no_list(tmp_path: Path) -> None:
                 await api.items(route.path.format(agent_id="004", policy_id="p"), pretty=True)
         await api.items("/x/v1/hosts/004/changes", kinds=",".join(KINDS))
         await api.items("/x/v1/hosts", match="* < 1")
+
+
+@played
+async def test_a_summary_of_files_has_no_other_fields(tmp_path: Path) -> None:
+    async with host_api(tmp_path) as api:
+        assert await api.error("/syscheck/001", summary=True, select="md5") == 1724

@@ -72,15 +72,19 @@ def _sort_key(kind: HostKind, name: str) -> str:
 
 
 def _joined(rows: SelectedRows, fields: Mapping[str, HostField], more: str) -> str:
-    """Return a statement for the rows in which all fields have a value, once for each element of their lists."""
+    """Return a statement for the rows, once for each element of their lists.
+
+    As in 4.x, only the lists of assessments keep the rows in which a field has no value.
+    """
     lists = {each.within: f"e{place}" for place, each in enumerate(fields.values()) if each.within}
     flat = {
         name: HostField(each.sql.replace("e.", f"{lists[each.within]}.")) if each.within else each
         for name, each in fields.items()
     }
     known = " AND ".join(f"{each.sql} != ''" for each in flat.values())
-    joined = " ".join(f"CROSS JOIN json_each({text}) {alias}" for text, alias in lists.items())
-    return rows.select(f"{item_sql(flat)} AS item {more}", rows.span.where(known), joined)
+    span = rows.span if rows.kind.name in ("policies", "checks") else rows.span.where(known)
+    joined = " ".join(f"LEFT JOIN json_each({text}) {alias}" for text, alias in lists.items())
+    return rows.select(f"{item_sql(flat)} AS item {more}", span, joined)
 
 
 def _has_row(side: str, times: str) -> str:

@@ -17,6 +17,7 @@ from garrison.api.hosts.rows_load import SelectedRows, demand_kept
 from garrison.api.http import envelope, formats
 from garrison.api.http.envelope import Failures, result_texts
 from garrison.api.http.errors import failure
+from garrison.api.http.listing import check_select
 from garrison.api.http.parameters import Parameter, list_options
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
@@ -66,8 +67,9 @@ def _list_rows(listed: StockList, call: Call, api: Api, hosts: HostReader) -> An
     rows = SelectedRows(hosts, selection)
     if since is not None:
         rows.span = changed_span(since)
-    if call.values.get("summary") and not options.select:
-        options = replace(options, select=_SUMMARY)
+    if call.values.get("summary"):
+        check_select(options.select, {name: kind.types[name] for name in _SUMMARY})
+        options = replace(options, select=options.select or _SUMMARY)
     is_kept = not options.distinct or listed.kept in call.values
     page = row_page(rows, options, listed.order, [listed.kept, "change", "change_time"] if is_kept else [])
     items = page.items if kind.name == "checks" else [_stock_item(item) for item in page.items]
