@@ -44,3 +44,6 @@ async def test_the_commands_of_the_documentation(
         assert "'ssh' is not a port" in await run("--listens ssh", 1)
         assert "no agent has the name 'web'" in await run("diff web", 1)
         assert "takes no search" in await run("--package bash diff 1", 1)
+        assert "'99999' is not a port" in await run("--listens 99999", 1)
+        assert "write bash=5.2" in await run("--package 'bash 5.2'")
+        assert "no host's system is known for that time" in await run("--package bash --as-of 2025-01-01")

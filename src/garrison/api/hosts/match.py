@@ -57,7 +57,7 @@ def require_match(selection: RowSelection, text: str) -> list[VersionBound]:
         text, bounds = _package(text)
     if kind.name == "ports":
         selection.require_listening()
-        if not re.fullmatch(r"[0-9*]{1,7}", text := text.strip()):
+        if not re.fullmatch(r"[0-9*]{1,7}", text := text.strip()) or (text.isdigit() and int(text) > 0xFFFF):
             raise failure(1407, f"'{text[:60]}' is not a port; write a number such as 4444")
     if kind.name == "files":  # letter case counts, so that the index of paths serves the search
         pattern = re.sub(r"[\[?]", r"[\g<0>]", text)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 import sys
 from collections.abc import Callable, Sequence
 from typing import Any, Generic, TypeVar
@@ -52,15 +53,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         one.add_argument(option, dest="sought", type=_sought(kind), metavar=metavar, help=about)
     parser.add_argument("-q", "--query", help="a query of the API, such as architecture=amd64")
     parser.add_argument("--rare", action="store_true", help="count the hosts of each name, rarest first")
-    parser.add_argument("--as-of", dest="to", metavar="TIME", help="the state at this time (default: now)")
+    parser.add_argument(
+        "--as-of", dest="to", type=_time, metavar="TIME", help="the state at this time (default: now)"
+    )
     actions = parser.add_subparsers(dest="action", metavar="[COMMAND]")
     inherited: dict[str, Any] = {"epilog": EPILOG, "argument_default": argparse.SUPPRESS}
     diff = actions.add_parser("diff", help="compare a host with its past or with another host", **inherited)
     changes = actions.add_parser("changes", help="list each change of a host, newest first", **inherited)
     for each in (diff, changes):
         each.add_argument("host", metavar="HOST", help="the id or name of an agent")
-        each.add_argument("--from", dest="start", metavar="TIME", help="default: the start of the history")
-        each.add_argument("--to", "--as-of", metavar="TIME", help="default: now")
+        each.add_argument(
+            "--from", dest="start", type=_time, metavar="TIME", help="default: the start of the history"
+        )
+        each.add_argument("--to", "--as-of", type=_time, metavar="TIME", help="default: now")
         each.add_argument("--kinds", metavar="LIST", help="only these, such as packages,ports,processes")
     diff.add_argument("other", nargs="?", default=None, metavar="OTHER", help="a second host")
     for each in (parser, diff, changes):
@@ -102,6 +107,25 @@ def _search(options: argparse.Namespace) -> None:
         _print(options, "", query, HostItems[Document], header, row)
 
 
+def _no_match(options: argparse.Namespace) -> str:
+    """Return the text for an empty search. Missing data or a missing `=` must not look like a clean fleet."""
+    kind, text = options.sought or ("os", "")
+    if kind == "packages" and (words := re.fullmatch(r"([^<=> ]+) +([0-9][^<=> ]*)", text)):
+        return f"No host has a package of this name. For a version, write {words[1]}={words[2]}"
+    systems = find_target(options).call("GET", "/x/v1/hosts", {"kind": "os", "as_of": options.to, "limit": 1})
+    if checked_answer(systems, HostItems[Document]).affected_items:
+        return "No host matches."
+    return f"No host matches, but no host's system is known {'for that time' if options.to else 'yet'}."
+
+
+def _time(text: str) -> str:
+    if text != "now" and not re.fullmatch(r"[0-9]+[smhdw]?|[0-9]{4}-[0-9]{2}-[0-9]{2}.*", text):
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not a time; write 2026-12-01, 2026-12-01T08:00, 7d or now"
+        )
+    return text
+
+
 def _compare(options: argparse.Namespace) -> None:
     target = find_target(options)
     path = f"/{agent_id_of(target, options.host)}/{options.action}"
@@ -135,7 +159,7 @@ def _print(
     elif page.affected_items:
         print_table(header, map(row, page.affected_items))
     else:
-        print("No differences." if options.action else "No host matches.", file=sys.stderr)
+        print("No differences." if options.action else _no_match(options), file=sys.stderr)
     if page.total_affected_items > len(page.affected_items):
         print(
             f"{len(page.affected_items)} of {page.total_affected_items} rows: raise --limit", file=sys.stderr
