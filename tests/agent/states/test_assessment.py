@@ -147,3 +147,10 @@ def test_shipped_checks_tell_good_from_bad(
     for text, expected in ((good, "passed"), (bad, "failed")):
         write(tmp_path / name, text)
         assert result_of(BASELINE.read_text().replace(":/etc/", f":{tmp_path}/"), number) == expected
+
+
+def test_the_work_of_a_policy_is_bounded() -> None:
+    variables = {f"${number}": "x" for number in range(201)}
+    for text in (policy(*["f:/a"] * 10_001), policy("f:/a", variables=variables), policy("f:/" + "a" * 9000)):
+        with pytest.raises(InvalidPolicyFile, match=r"more than|length <="):
+            decode_policy(text.encode())

@@ -10,9 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from garrison.agent.integrity import audit_collect, serve
+from garrison.agent.integrity import audit_collect, files_load, serve
 from garrison.agent.integrity.audit import ChangeAuthors
 from garrison.agent.integrity.changes import file_row, normal_diff
+from garrison.config.sections.scans import DirectoryConfig, SyscheckConfig
 from garrison.wire import control
 from tests.agent.states.lab import ScanLab, body, configured, scanning, write
 from tests.agent.states.test_table import recorded
@@ -212,3 +213,12 @@ def test_the_records_of_a_real_auditd_name_the_author() -> None:
         "/usr/bin/touch",
         "/srv/w",
     )
+
+
+def test_wildcards_end_in_a_loop_of_links(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(files_load, "MAX_EXPANDED", 100)
+    for name in ("[a]", ".b"):
+        (tmp_path / name).symlink_to(tmp_path)
+    broad, narrow = (DirectoryConfig(path=f"{tmp_path}{'/*' * depth}") for depth in (10, 2))
+    paths = files_load.WatchedPaths(SyscheckConfig(directories=(broad, narrow)), lambda folder: None)
+    assert paths.too_broad == [broad.path] and list(paths.roots.values()).count(narrow) == 4

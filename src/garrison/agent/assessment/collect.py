@@ -52,6 +52,7 @@ class PolicyAssessor:
         is_pcre2 = (check.regex_type or self._file.policy.regex_type).lower() == "pcre2"
         targets: dict[str, list[str]] = {}
         for text in check.rules:
+            await asyncio.sleep(0)  # refused rules wait for nothing, and must not stop the agent's other work
             try:
                 rule = parse_rule(text, self._file.variables or {})
                 targets.setdefault(TARGET_MEMBERS[rule.kind], []).append(rule.target)

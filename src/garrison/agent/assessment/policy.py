@@ -17,6 +17,9 @@ import yaml
 MAX_DEPTH = 12
 """Policies have six levels. Half of it leaves no room for unknown members; deep nesting exhausts the parser's stack."""
 
+MAX_RULES, MAX_RULE_CHARS, MAX_VARIABLES = 10_000, 8192, 200
+"""Halved, large generated policies are refused; doubled, a pushed policy may take several times the CPU and memory."""
+
 _LOADER = yaml.CBaseLoader if yaml.__with_libyaml__ else yaml.BaseLoader
 """These loaders keep every value a text, so that section 1.10 of a standard does not become 1.1."""
 
@@ -30,7 +33,9 @@ class PolicyRequirements(msgspec.Struct, frozen=True, kw_only=True):
 
     title: str
     condition: Literal["all", "any", "none", "all required", "any required"]
-    rules: Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
+    rules: Annotated[
+        tuple[Annotated[str, msgspec.Meta(max_length=MAX_RULE_CHARS)], ...], msgspec.Meta(min_length=1)
+    ]
     regex_type: str = ""
 
 
@@ -76,6 +81,9 @@ def decode_policy(content: bytes) -> PolicyFile:
     ((number, count),) = Counter(check.id for check in found.checks).most_common(1)
     if count > 1:
         raise InvalidPolicyFile(f"{count} checks have the id {number}")
+    rules = sum(len(each.rules) for each in (*found.checks, found.requirements) if each)
+    if rules > MAX_RULES or len(found.variables) > MAX_VARIABLES:
+        raise InvalidPolicyFile(f"it has more than {MAX_RULES} rules or more than {MAX_VARIABLES} variables")
     return found
 
 

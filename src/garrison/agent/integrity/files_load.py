@@ -11,6 +11,7 @@ import os
 import posixpath
 import stat
 from collections.abc import Callable, Iterator
+from itertools import chain, islice
 from pathlib import Path
 
 import psutil
@@ -27,6 +28,10 @@ MAX_HASHED_BYTES = 1 << 30
 
 MAX_COPY_BYTES = 256 << 10
 """Larger files have no diff. Half of it leaves out long configuration files; twice as much doubles the time of a diff."""
+
+MAX_EXPANDED = 200_000
+"""Paths that one pattern may visit; links to folders make their number endless. Half of it misses home folders of large
+sites; twice as much takes more memory."""
 
 _FILE_SYSTEMS = {
     "nfs": "nfs",
@@ -46,6 +51,17 @@ def _is_filtered(config: PathFilterConfig, path: str) -> bool:
     return path.startswith(config.prefixes) or any(matches(each, path) for each in config.patterns)
 
 
+def _expanded(pattern: str) -> list[str] | None:
+    """The paths that match an absolute pattern; None when the search visits more than MAX_EXPANDED."""
+    found, left = ["/"], MAX_EXPANDED
+    for part in filter(None, pattern.split("/")):
+        below = (glob.iglob(posixpath.join(glob.escape(each), part), include_hidden=True) for each in found)
+        found = list(islice(chain.from_iterable(below), left + 1))
+        if (left := left - len(found)) < 0:
+            return None
+    return found
+
+
 class WatchedPaths:
     """The configured paths as they are now, with wildcards expanded. `watch` gets each folder with `realtime`."""
 
@@ -53,9 +69,12 @@ class WatchedPaths:
         self._config = config
         self._watch = watch
         self.roots: dict[str, DirectoryConfig] = {}
+        self.too_broad: list[str] = []
         for each in config.directories:
             if each.path.startswith("/"):
-                for path in glob.glob(each.path, include_hidden=True) or [each.path]:
+                if (paths := _expanded(each.path)) is None:
+                    self.too_broad.append(each.path)
+                for path in paths or [each.path]:
                     self.roots[
                         os.path.realpath(path) if each.follow_symbolic_link else os.path.normpath(path)
                     ] = each

@@ -124,6 +124,8 @@ class IntegrityScanner(ScanModule):
         if not is_first:  # the first scan must not wait for a manager
             await self._send([started])
         self._paths = await asyncio.to_thread(WatchedPaths, self._config, self._watch)
+        for pattern in self._paths.too_broad:
+            self._warn(f"The wildcards of '{pattern}' match too many paths. These paths are not watched.")
         for path in [path for path, options in self._paths.roots.items() if options.whodata]:
             await self._audit.add_rule(path)
         self._unseen = set(self._table.rows)
