@@ -16,6 +16,7 @@ import httpx
 import pytest
 from msgspec.structs import replace
 
+from garrison.cli.backup.take_over import TakeoverReport, place_files
 from garrison.cli.main import main
 from garrison.config.parse import parse_manager
 from garrison.ground.errors import ConfigError
@@ -23,13 +24,13 @@ from garrison.vulnerabilities import folder_store
 from garrison.vulnerabilities.feed_policy import check_successor, source_statuses
 from garrison.vulnerabilities.feeds import build_store
 from garrison.vulnerabilities.feeds.download_client import download_source
-from garrison.vulnerabilities.feeds.file_store import FeedFile
+from garrison.vulnerabilities.feeds.file_store import FeedFile, FeedWriter
 from garrison.vulnerabilities.feeds.model import FeedError, FeedSummary, SourceSummary
 from garrison.vulnerabilities.feeds.scores import base_score
 from garrison.vulnerabilities.questions import PublishedFeed, PublishFeed
 from garrison.vulnerabilities.verdicts.rows import PackageQuery, case_of
 from garrison.vulnerabilities.verdicts.subject import HostPlatform, InstalledPackage, idle_kernel_reason
-from tests.vulnerabilities.lab import A, B, C, day, make_feed, tracker
+from tests.vulnerabilities.lab import KEY, A, B, C, day, make_feed, tracker
 
 CURL = json.dumps(tracker(curl={A: "1-2"})).encode()
 
@@ -264,3 +265,27 @@ def test_vex_beside_an_open_range(tmp_path: Path, status: str, verdict: str) -> 
         },
     )
     assert judged(feed, "curl", "1-1", "ubuntu 24.04").startswith(verdict)
+
+
+def test_no_block_of_an_untrusted_signer_is_unpacked(tmp_path: Path) -> None:
+    contents: Any = "not the contents of a feed"
+    with (path := tmp_path / "feed").open("wb") as file:
+        FeedWriter(file).sign(contents, KEY)
+    with pytest.raises(FeedError, match="damaged block"):
+        FeedFile(path)
+    with pytest.raises(FeedError, match="is signed by"):
+        FeedFile(path, signer="0" * 64)
+
+
+def test_a_restore_keeps_the_present_feed_without_a_conflict(tmp_path: Path) -> None:
+    done = TakeoverReport()
+    for name in ("a", "b"):
+        files = dict.fromkeys((folder_store.FEED, folder_store.part_path(name * 64)), name.encode())
+        place_files(tmp_path, files, done, is_tried=False)
+    assert (done.files, done.left) == (2, [])
+    assert [each.read_text() for each in (tmp_path / folder_store.SHARED).iterdir()] == ["a", "a"]
+
+
+def test_a_folder_is_no_feed(tmp_path: Path) -> None:
+    with pytest.raises(FeedError, match=f"{tmp_path.name} is not a feed"):
+        FeedFile(tmp_path)

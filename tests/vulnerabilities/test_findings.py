@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, get_args
 
 import pytest
 from msgspec.structs import replace
@@ -25,6 +25,7 @@ from garrison.vulnerabilities.questions import (
     ShowExposure,
     ShowFindingTrend,
 )
+from garrison.vulnerabilities.reports import ShownSeverity
 from tests.support.reference import full_program
 from tests.vulnerabilities.lab import DEBIAN, A, B, C, D, FindingLab, day, deb, make_feed, tracker
 
@@ -214,7 +215,9 @@ def test_exports(lab: FindingLab) -> None:
 def test_the_rules_of_4_x_take_the_events(lab: FindingLab) -> None:
     (finding,) = lab.ask(ListFindings, cve=A).items
     events = [exports.alert_event(finding, "Solved")]
-    events += [exports.alert_event(replace(finding, severity=each), "Active") for each in judged.SEVERITIES]
+    events += [
+        exports.alert_event(replace(finding, severity=each), "Active") for each in get_args(ShownSeverity)
+    ]
     rules = [answer_all(full_program(), [each], "vulnerability-detector")["rule_id"] for each in events]
     assert rules == ["23502", "23504", "23503", "23504", "23505", "23506"]
 
@@ -225,3 +228,28 @@ def test_equal_packages_differ_by_the_running_kernel(lab: FindingLab) -> None:
             agent, deb("linux-image-6.1.0-1-amd64", "6.1.1-1", "linux"), release=f"6.1.0-{running}-amd64"
         )
     assert found(lab, cve=D) == [(5, D), (7, D)]
+
+
+def test_an_unrated_cve_ranks_above_a_low_one_and_a_fix_breaks_the_tie(lab: FindingLab) -> None:
+    source = tracker(tar={A: "1-2", B: "", C: ""})
+    for cve in (A, B):
+        source["tar"][cve]["releases"]["bookworm"]["urgency"] = "not yet assigned"
+    lab.use(make_feed(lab.root / "unrated", {"debian/a.json": source}), day(1))
+    assert [each.cve for each in lab.ask(ListCves).items] == [A, B, C]
+
+
+def test_a_new_feed_alerts_for_each_host_that_shares_a_package(lab: FindingLab) -> None:
+    packages = deb("linux-image-6.1.0-2-amd64", "6.1.4-1", "linux"), deb("tar", "1-1"), deb("curl", "1-1")
+    lab.host(5, *packages)
+    lab.host(6, *packages, release="6.1.0-2-amd64")
+    lab.alerts()
+    lab.update(3, "curl", "1-2", "1-3", day(1))
+    source = tracker(curl={A: "1-2", B: "1-3"}, linux={D: "6.1.5-1"})
+    lab.use(make_feed(lab.root / "next", {"debian/a.json": source}), day(2))
+    assert lab.alerts() == [
+        ("001", C, "Solved"),
+        ("003", B, "Solved"),
+        ("005", C, "Solved"),
+        ("006", D, "Active"),
+        ("006", C, "Solved"),
+    ]

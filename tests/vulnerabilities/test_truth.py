@@ -24,6 +24,17 @@ BEYOND_THE_TRUTH_SET = [
     # Only Red Hat's layout of 2026 has this CVE, and it names the source package.
     ("rhel", "9.3", "6.0.125-1.el9_3", "CVE-2024-0056", "dotnet-sdk-6.0", "dotnet6.0", "affected"),
     ("rhel", "9.3", "6.0.126-1.el9_3", "CVE-2024-0056", "dotnet-sdk-6.0", "dotnet6.0", "fixed"),
+    # The main channel calls this package not affected, but 9.0 has a fix.
+    ("rhel", "9.0", "5.14.0-70.30.1.el9_0", "CVE-2023-6240", "kernel-headers", "affected"),
+    # The fixed module of 8.6 holds this build of 8.5.
+    ("rhel", "8.6", "1:0.35.1-4.module+el8.5.0+12204+54860423", "CVE-2024-6923", "python39-wheel", "fixed"),
+    # The packages of the module python36 are named python3.
+    ("rhel", "8", "1.4.0-2.module+el8.9.0+1+a", "CVE-2026-2297", "python3-distro", "affected"),
+    # Only the links of the advisory name this CVE.
+    ("almalinux", "8", "1.3.1-37.el8_10", "CVE-2025-8941", "pam", "affected"),
+    # Both have a fix in 9.2. For curl, 9.3 has its own. For php, an advisory for 9.5 repeats the CVE.
+    ("almalinux", "9", "7.76.1-26.el9", "CVE-2023-38545", "curl", "affected"),
+    ("almalinux", "9", "8.1.27-1.module_el9.3.0+53+44872dd1", "CVE-2022-31629", "php", "fixed"),
     ("sles", "11.2", "9.9.3P2-0.5.1", "CVE-2012-1667", "bind-utils", "affected"),
     ("sles", "11.2", "9.9.4P2-0.6.1", "CVE-2012-1667", "bind-utils", "fixed"),
     ("sles", "15-SP5", "4.17.9-1.1", "CVE-2023-5568", "samba", "not affected"),

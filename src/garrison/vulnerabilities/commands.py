@@ -52,11 +52,13 @@ class VulnerabilityCommands:
         deps, upload, parts = self._deps, self._folder.upload(asked.upload), []
         deps.require_trusted()
         try:
-            feed = await self._client.ask(FeedCheckRequest(asked.upload, deps.clock.now()), PublishedFeed)
-            order = PublishFeed(
-                feed, asked.signer or deps.config.signer, asked.allows_older, asked_by=asked.asked_by
-            )
-            self._replaced_by(order)  # so that a refused feed never reaches the engine
+            signer = asked.signer or deps.config.signer
+            present = self._present(signer)
+            trusted = signer or (present.signer if present else "")
+            check = FeedCheckRequest(asked.upload, deps.clock.now(), trusted)
+            feed = await self._client.ask(check, PublishedFeed)
+            order = PublishFeed(feed, signer, asked.allows_older, asked_by=asked.asked_by)
+            check_successor(present, order)  # so that a refused feed never reaches the engine
             with upload.open("rb") as file:
                 while part := await asyncio.to_thread(file.read, PART_BYTES):
                     parts.append(await deps.shared.changes.put_content(part))
@@ -66,25 +68,24 @@ class VulnerabilityCommands:
         await deps.shared.until_here(FEED, lambda _: self._folder.published() == done.feed)
         return done
 
-    def _replaced_by(self, asked: PublishFeed) -> PublishedFeed | None:
-        """Return the present feed, if the new one may replace it."""
+    def _present(self, signer: str) -> PublishedFeed | None:
+        """Return the present feed. A damaged one counts as none if the caller names the key to trust."""
         try:
-            present = self._folder.published()
+            return self._folder.published()
         except StoreError as error:
-            if not asked.signer:
+            if not signer:
                 raise Refused(
                     f"{error}. The trusted key is lost with it: name it with --signer.", 1307
                 ) from error
-            present = None
-        check_successor(present, asked)
-        return present
+            return None
 
     @handler
     async def _publish_feed(self, asked: PublishFeed) -> FeedImport:
         """The parts come first and the old ones go last, so that each step leaves a whole feed."""
         async with self._publishing:
             await self._catch_up()
-            present, changes = self._replaced_by(asked), self._deps.shared.changes
+            present, changes = self._present(asked.signer), self._deps.shared.changes
+            check_successor(present, asked)
             feed = present if present and present.digest == asked.feed.digest else asked.feed
             for digest in feed.parts:
                 await changes.change_file(part_path(digest), digest, who=asked.asked_by)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from garrison.vulnerabilities.feeds.model import FeedError, FeedSummary
+from garrison.vulnerabilities.feeds.model import FeedError, FeedSummary, check_signer
 from garrison.vulnerabilities.questions import PublishedFeed, PublishFeed
 from garrison.vulnerabilities.reports import FeedSourceStatus
 
@@ -15,11 +15,7 @@ _MONTH = timedelta(days=35)
 def check_successor(present: PublishedFeed | None, asked: PublishFeed) -> None:
     """Raise FeedError unless the feed may replace the present one. The first import sets the trusted signer."""
     new = asked.feed
-    trusted = asked.signer or (present or new).signer
-    if new.signer != trusted:
-        raise FeedError(
-            f"The feed is signed by {new.signer}, not by {trusted}. If you trust the new key, name it with --signer."
-        )
+    check_signer(new.signer, asked.signer or (present or new).signer)
     if new.summary.built > new.imported + timedelta(days=1):  # it would block all later feeds
         raise FeedError(
             f"The feed was built in the future ({new.summary.built:%Y-%m-%d}). Check both clocks."

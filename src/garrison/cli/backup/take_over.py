@@ -21,8 +21,9 @@ from garrison.ground.errors import Fault, Refused, StoreError
 from garrison.ground.files import write_atomic
 from garrison.registry.importing import plan_import
 from garrison.registry.takeover_store import Takeover, drop_takeover, stage_takeover
-from garrison.shared.manifest import kind_of
+from garrison.shared.manifest import is_feed_part, kind_of
 from garrison.shared.merge import is_group_name
+from garrison.vulnerabilities.folder_store import FEED
 
 IMPORT_TIMEOUT_S = 900.0
 """Half may give up while the master registers a very large number of agents; twice makes the operator wait longer for a
@@ -86,9 +87,15 @@ def is_running(root: Path) -> bool:
 
 
 def place_files(root: Path, files: Mapping[str, bytes], done: TakeoverReport, *, is_tried: bool) -> None:
-    """Write the missing shared files; existing files with other content are kept and reported."""
+    """Write the missing shared files; existing files with other content are kept and reported.
+
+    A present vulnerability feed stays and is no conflict, because a node may fetch one as soon as it starts.
+    """
+    has_feed = (root / FEED).exists()
     for path, content in sorted(files.items()):
         assert kind_of(path) is not None
+        if has_feed and (path == FEED or is_feed_part(path)):
+            continue
         target = root / path
         if target.is_symlink() or (target.exists() and not target.is_file()):
             done.left.append(f"{path}: another kind of file has this name here")

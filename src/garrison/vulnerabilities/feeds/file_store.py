@@ -27,6 +27,7 @@ from garrison.vulnerabilities.feeds.model import (
     CveDetails,
     FeedError,
     FeedSummary,
+    check_signer,
     family_of,
 )
 
@@ -104,18 +105,21 @@ class FeedWriter:
 
 
 class FeedFile:
-    """A feed whose signature fits its `key` (hex). The caller decides whether it trusts this key.
+    """A feed whose signature fits its `key` (hex). With `signer`, no block of another key's file is unpacked.
 
     All methods raise FeedError for a damaged file. The file stays open as long as the object lives.
     """
 
-    def __init__(self, path: Path, shown_as: str = "") -> None:
+    def __init__(self, path: Path, shown_as: str = "", signer: str = "") -> None:
         self._name = shown_as or str(path)
+        if path.exists() and not path.is_file():
+            raise FeedError(f"{self._name} is not a feed file. Make one with: garrison feeds build")
         self._descriptor = os.open(path, os.O_RDONLY)
         weakref.finalize(self, os.close, self._descriptor)
         self._cached: dict[tuple[Span, int], Any] = {}
         self._cached_bytes = 0
         self.key, self.digest, span = self._verified()
+        check_signer(self.key, signer)
         self._contents = self._block(span, FeedContents)
         self.summary = self._contents.summary
 

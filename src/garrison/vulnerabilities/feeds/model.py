@@ -119,6 +119,14 @@ class FeedSummary(Struct, frozen=True):
     sources: Annotated[tuple[SourceSummary, ...], Meta(max_length=64)]
 
 
+def check_signer(signer: str, trusted: str) -> None:
+    """Raise FeedError if another key is trusted. `trusted` is empty before the first import."""
+    if trusted not in ("", signer):
+        raise FeedError(
+            f"The feed is signed by {signer}, not by {trusted}. If you trust the new key, name it with --signer."
+        )
+
+
 def severity_of(word: str) -> Severity:
     """Return the severity for a distribution's own word, or an empty text."""
     return _SEVERITIES.get(word.lower().rstrip("*"), "")

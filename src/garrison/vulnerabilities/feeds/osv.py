@@ -59,6 +59,9 @@ def _facts(record: Document) -> Iterator[Fact]:
 def _cves(record: Document) -> list[str]:
     """The publishers disagree about the member that names the CVEs. Some records have them only in their links."""
     links = [each["url"] for each in record.get("references") or ()]
+    if record["id"].startswith("ALSA-"):  # `related` may lack some of the CVEs that the advisory links to
+        named = [each for member in ("upstream", "aliases", "related") for each in record.get(member) or ()]
+        return sorted(set(CVE.findall(" ".join(named + links))))
     for names in (
         [record["id"]],
         record.get("upstream"),

@@ -54,16 +54,21 @@ class FindingComparison:
         since = self._done.moment if self._done.feed == self._target.feed else 0
         changed = self._after.hosts.changed_tables((OSINFO, PACKAGES), since)
         agents = sorted({each.agent for each in changed if each.agent > self._last_agent})
+        updated = {each.agent for each in changed if each.changed > self._done.moment}
         events: list[tuple[str, str]] = []
         for count, agent in enumerate(agents, 1):
-            events += [(agent_text(agent), text) for text in self._events(agent)]
+            events += [(agent_text(agent), text) for text in self._events(agent, agent in updated)]
             if max(count, len(events)) >= MAX_BATCH:
                 return FindingEvents(events, AlertCursor(self._done, self._target, agent), count)
         return FindingEvents(events, AlertCursor(self._target), len(agents))
 
-    def _events(self, agent: int) -> Iterator[str]:
-        old = self._before.host(agent, self._done.moment) if self._before else None
-        if (new := self._after.host(agent, self._target.moment)) is None:
+    def _events(self, agent: int, is_updated: bool) -> Iterator[str]:
+        if self._before and not is_updated:
+            old, new = self._after.difference(self._before, agent, self._target.moment)
+        else:
+            old = self._before.host(agent, self._done.moment) if self._before else None
+            new = self._after.host(agent, self._target.moment)
+        if new is None:
             return
         if added := [pair for pair in _only_in(new, old) if not self._book.of_finding(agent, *pair)]:
             dossier = HostDossier(self._after, self._book, agent, self._target.moment)

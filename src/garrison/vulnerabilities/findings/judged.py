@@ -5,12 +5,12 @@ from __future__ import annotations
 import hashlib
 from bisect import bisect_right
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import KeysView, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from itertools import accumulate
+from itertools import accumulate, filterfalse
 from operator import attrgetter
-from typing import NamedTuple, get_args
+from typing import NamedTuple
 
 from garrison.ground.questions import Document, encode
 from garrison.hosts.reader_load import HostReader
@@ -33,7 +33,9 @@ MAX_HOST_FINDINGS = 50_000
 """Further packages of a host are not judged. Halved, a neglected desktop may reach it. Doubled, an agent that invents
 packages takes twice the memory."""
 
-SEVERITIES: tuple[ShownSeverity, ...] = get_args(ShownSeverity)
+_RATINGS: tuple[ShownSeverity, ...] = ("Low", "Medium", "High", "Critical")
+_RANKS = ("Low", "Untriaged", "Medium", "High", "Critical")
+"""A CVE without a rating may be severe, so it ranks above one that is known to be minor."""
 Cells = Mapping[str, Cell]
 
 
@@ -46,13 +48,14 @@ class PackageFlaw(NamedTuple):
     reason: str
 
     @property
-    def risk(self) -> tuple[bool, float, int, float, str]:
-        """The sort key: known exploitation first, then its probability, then severity."""
+    def risk(self) -> tuple[bool, float, int, bool, float, str]:
+        """The sort key: known exploitation first, then its probability, then severity, then an available fix."""
         details = self.details
         return (
             bool(details.kev),
             details.epss or 0,
-            SEVERITIES.index(self.severity),
+            _RANKS.index(self.severity),
+            bool(self.statement.fixed),
             details.cvss or 0,
             details.cve,
         )
@@ -66,7 +69,7 @@ class PackageFlaw(NamedTuple):
 
 def severity_by_score(cvss: float | None) -> ShownSeverity:
     """Return the rating of a score. Source: CVSS 3.1, section 5."""
-    return "Untriaged" if cvss is None else SEVERITIES[1 + sum(cvss >= bound for bound in (4, 7, 9))]
+    return "Untriaged" if cvss is None else _RATINGS[sum(cvss >= bound for bound in (4, 7, 9))]
 
 
 def rating(details: CveDetails, severity: ShownSeverity) -> Document:
@@ -157,6 +160,10 @@ def _identity(platform: HostPlatform, cells: Cells) -> tuple[object, ...]:
     return platform.release, *map(cells.get, ("name", "version", "source", "vendor", "architecture"))
 
 
+def _cves(package: JudgedPackage | None) -> KeysView[str]:
+    return (package.flaws if package else {}).keys()
+
+
 class FleetJudge:
     """The verdicts of one feed."""
 
@@ -211,6 +218,7 @@ class HostScan:
         self.hosts = hosts
         self._rows: dict[int, Cells] = {}
         self._releases: dict[str, tuple[set[int], dict[int, JudgedPackage]]] = {}
+        self._equal: dict[str, set[int]] = {}
 
     def os_row(self, agent: int, as_of: int | None) -> Cells | None:
         """Return the host's row of `osinfo`."""
@@ -230,6 +238,28 @@ class HostScan:
         return JudgedHost(
             platform, self._packages(platform, set(self.hosts.content_ids(PACKAGES, agent, as_of)))
         )
+
+    def difference(
+        self, former: HostScan, agent: int, as_of: int
+    ) -> tuple[JudgedHost | None, JudgedHost | None]:
+        """Return a host by the former feed and by this one. Packages with equal CVEs in both may be left out.
+
+        `former` must have the same reader, and must be the same object in all calls.
+        """
+        if (system := self.os_row(agent, as_of)) is None:
+            return None, None
+        platform, scans = platform_of(system), (former, self)
+        if windows_package(system) or not all(each.judge.feed.covers(platform.release) for each in scans):
+            return former.host(agent, as_of), self.host(agent, as_of)
+        equal = self._equal.setdefault(platform.release, set())
+        ids = set(filterfalse(equal.__contains__, self.hosts.content_ids(PACKAGES, agent, as_of)))
+        former._rows = self._rows
+        old, new = (JudgedHost(platform, each._packages(platform, ids)) for each in scans)
+        (old_seen, old_flawed), (new_seen, new_flawed) = (each._releases[platform.release] for each in scans)
+        for content in ids & old_seen & new_seen:
+            if _cves(old_flawed.get(content)) == _cves(new_flawed.get(content)):
+                equal.add(content)
+        return old, new
 
     def _packages(self, platform: HostPlatform, ids: set[int]) -> tuple[JudgedPackage, ...]:
         seen, flawed = self._releases.setdefault(platform.release, (set(), {}))

@@ -56,10 +56,11 @@ class EventRequest(Struct, frozen=True, tag=True):
 
 
 class FeedCheckRequest(Struct, frozen=True, tag=True):
-    """Read a whole upload, and return it as a `PublishedFeed` without parts."""
+    """Read a whole upload, and return it as a `PublishedFeed` without parts. An empty `signer` allows any key."""
 
     upload: str
     at: datetime
+    signer: str
 
 
 FindingRequest = ReportRequest | EventRequest | FeedCheckRequest

@@ -82,7 +82,7 @@ class FindingEngine:
     def answer(self, request: FindingRequest) -> object:
         """Return the answer. Raises `Refused` and `StoreError`."""
         if isinstance(request, FeedCheckRequest):
-            feed = FeedFile(self._folder.upload(request.upload), "The file")
+            feed = FeedFile(self._folder.upload(request.upload), "The file", request.signer)
             feed.check()
             return questions.PublishedFeed(feed.digest, feed.key, feed.summary, request.at)
         with read_hosts(store_path(self._folder.root)) as hosts:

@@ -76,7 +76,7 @@ class FleetViews:
         ]
         is_by_hosts = self._wanted.sort == "hosts"
         rows.sort(
-            key=lambda row: (is_by_hosts and row[1], row[0].risk[:3], row[1], row[0].risk), reverse=True
+            key=lambda row: (is_by_hosts and row[1], row[0].risk[:4], row[1], row[0].risk), reverse=True
         )
         items = [
             reports.FleetCve(

@@ -65,7 +65,8 @@ class StreamGuide:
 
     def _is_possible(self, statement: AdvisoryStatement, name: str, version: str) -> bool:
         module = statement.stream.partition(":")[0].removesuffix("-devel")
-        has_one_stream = module[-1:].isdigit() and name.startswith(module + "-")  # such as python39
+        prefixes = (f"{module}-", "python3-") if module == "python36" else f"{module}-"
+        has_one_stream = module[-1:].isdigit() and name.startswith(prefixes)  # such as python39
         if has_one_stream or _is_named_after(statement.stream, version):
             return True
         if self._streams_of(version):

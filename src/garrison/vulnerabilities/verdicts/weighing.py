@@ -88,8 +88,12 @@ def _of_branch(
         return statements
     main = [each for each in statements if not each.branch]
     if installed.package_format == "rpm":
+        if named := [each for each in statements if each.key == installed.key]:
+            return named  # a module of 8.6 may hold a build of 8.5
         own = "cloud" if ".cloud" in installed.version else _minor_of(installed.version)
         minor = [each for each in statements if each.branch and each.branch == own]
+        if all(each.state == "not affected" for each in main) and any(each.fixed for each in minor):
+            return minor  # the main channel speaks of the newest minor release
         # The build may also come from the main channel, so only an installed fix of the minor release counts here.
         return [each for each in minor if each.fixed and each.key <= installed.key] or main or minor
     if "fips" in str(installed).lower() and (fips := [each for each in statements if each.branch == "fips"]):
@@ -126,9 +130,12 @@ def _is_inherited(
     """Return whether a version between two fixes descends from the lower one.
 
     A hot patch of Windows has no descendants. Minor release 9.3 branches off before the last updates of 9.2, so it
-    needs its own fix if another advisory names one.
+    needs its own fix if another advisory names one. An advisory for 9.4 or later only repeats the CVE.
     """
     if installed.package_format == "win":
         return False
     is_rebuilt = all(each.record == fix.record for each in higher)
-    return is_rebuilt or _minor_of(fix.fixed) in ("", _minor_of(installed.version))
+    if is_rebuilt or _minor_of(fix.fixed) in ("", _minor_of(installed.version)):
+        return True
+    lower, *others = (int(_minor_of(each.fixed).partition(".")[2] or 0) for each in (fix, *higher))
+    return min(others) > lower + 1
