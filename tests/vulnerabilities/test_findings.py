@@ -14,6 +14,7 @@ from garrison.ground.errors import Refused
 from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities import exports
 from garrison.vulnerabilities.decisions import FindingDecision, from_openvex, to_openvex
+from garrison.vulnerabilities.feeds import build_store
 from garrison.vulnerabilities.findings import changes, judged
 from garrison.vulnerabilities.questions import (
     ExplainCve,
@@ -253,3 +254,9 @@ def test_a_new_feed_alerts_for_each_host_that_shares_a_package(lab: FindingLab) 
         ("006", D, "Active"),
         ("006", C, "Solved"),
     ]
+
+
+def test_explain_names_a_package_with_too_many_cves(lab: FindingLab, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(build_store, "MAX_STATEMENTS", 1)
+    lab.use(make_feed(lab.root / "crowded", warnings=[]), day(1))
+    assert lab.ask(ExplainCve, agents=[1], cve=A).reason.startswith("curl cannot be judged")

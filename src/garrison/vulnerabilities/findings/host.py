@@ -135,7 +135,7 @@ class HostDossier:
     def _explained(self, cells: Cells, cve: str) -> ExplainedPackage | None:
         package = installed_package(cells)
         case = PackageCase(self._scan.judge.feed, self._platform, package)
-        if not (statements := case.statements(cve)):
+        if not (statements := case.statements(cve)) and not case.is_left_out:
             return None
         verdict, judged = case.verdict(cve), self._scan.judge.package(self._platform, cells)
         records = [

@@ -48,6 +48,11 @@ class PackageCase:
         self.depends_on_kernel = bool(self._entries) and is_kernel_package(self.subject, package.name)
         """True if another running kernel can change the verdicts."""
 
+    @property
+    def is_left_out(self) -> bool:
+        """True if the sources had too many statements about the package, so that any CVE may concern it."""
+        return not all(entry.span for entry in self._entries)
+
     @cached_property
     def _installed(self) -> ComparedVersion | PackageVerdict:
         """The version to compare, or the verdict that holds for all CVEs."""
@@ -58,7 +63,7 @@ class PackageCase:
             )
         if self.depends_on_kernel and (reason := idle_kernel_reason(self._platform, package)):
             return PackageVerdict("not affected", reason)
-        if not all(entry.span for entry in self._entries):
+        if self.is_left_out:
             return cannot_be_judged(package.name, "the sources have too many records about it")
         is_whole = (
             WINDOWS_VERSION.fullmatch(version)
