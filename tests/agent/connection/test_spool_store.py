@@ -73,3 +73,21 @@ def test_a_damaged_file_is_kept_and_replaced(tmp_path: Path) -> None:
     run.spool.commit(0)
     assert run.spool.is_stored and "spool.damaged" in run.logged[0].text
     assert (tmp_path / "spool.damaged").read_bytes().startswith(b"no database")
+
+
+@pytest.mark.parametrize("missing_bytes", [200, 2000, 5000])
+def test_a_cut_file_is_replaced(tmp_path: Path, missing_bytes: int) -> None:
+    run, path = Spooled(tmp_path), tmp_path / "spool.db"
+    for _ in range(100):
+        run.add(bytes(100))
+    run.spool.commit(0)
+    run.spool.close()
+    path.write_bytes(path.read_bytes()[:-missing_bytes])
+    assert "spool.damaged" in Spooled(tmp_path).logged[0].text
+
+
+def test_a_start_needs_no_free_space(tmp_path: Path) -> None:
+    Spooled(tmp_path).spool.close()
+    size = (tmp_path / "spool.db").stat().st_size
+    run = Spooled(tmp_path)
+    assert sum(path.stat().st_size for path in run.folder.iterdir()) == size

@@ -19,7 +19,7 @@ from garrison.agent.commands import AgentLogLine
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.sources.tail import Position, decode_positions, encode_positions
 from garrison.ground.entropy import Entropy
-from garrison.wire.receipts import encode_number
+from garrison.wire.receipts import NUMBERED, encode_number, split_number
 
 SPOOL_FORMAT = 1
 
@@ -36,7 +36,6 @@ PRAGMA page_size = {_PAGE_BYTES};
 PRAGMA journal_mode = WAL;
 PRAGMA synchronous = NORMAL;
 PRAGMA journal_size_limit = {4 << 20};
-PRAGMA user_version = {SPOOL_FORMAT};
 CREATE TABLE IF NOT EXISTS events (row INTEGER PRIMARY KEY, number BLOB NOT NULL, message BLOB NOT NULL);
 CREATE TABLE IF NOT EXISTS positions (path BLOB PRIMARY KEY, generations BLOB NOT NULL) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS journal (row INTEGER PRIMARY KEY, cursor TEXT NOT NULL);
@@ -74,6 +73,8 @@ class AgentSpool:
         try:
             database = self._connect()
             rows = database.execute("SELECT row, number, message FROM events ORDER BY row").fetchall()
+            if not all(split_number(NUMBERED + number + message)[0] == number for _, number, message in rows):
+                raise ValueError("an event has no valid number")
             for (cursor,) in database.execute("SELECT cursor FROM journal").fetchall():
                 paths = database.execute("SELECT generations FROM positions").fetchall()
                 self.stored = SourceProgress(
@@ -83,9 +84,13 @@ class AgentSpool:
             self._log(AgentLogLine("ERROR", f"{self._path} is not used until the next start: {error}."))
             self.close()
             return []
-        except (sqlite3.DatabaseError, ValueError) as error:
+        except (sqlite3.DatabaseError, ValueError, TypeError) as error:
             self.close()
-            aside = self._path.replace(self._path.with_suffix(".damaged"))
+            try:
+                aside = self._path.replace(self._path.with_suffix(".damaged"))
+            except OSError as failure:
+                self._log(AgentLogLine("ERROR", f"{self._path} is damaged and not used: {failure}."))
+                return []
             self._log(AgentLogLine("ERROR", f"The events in {aside} are not sent: {error}."))
             return self.open()
         self._sizes = {row: len(message) for row, _, message in rows}
@@ -102,6 +107,10 @@ class AgentSpool:
         self._database.executescript(
             f"{_SCHEMA} PRAGMA max_page_count = {2 * MAX_SPOOL_BYTES // _PAGE_BYTES};"
         )
+        if version < SPOOL_FORMAT:  # no other write, so that a full disk hides no events
+            self._database.execute(f"PRAGMA user_version = {SPOOL_FORMAT}")
+        if self._database.execute("PRAGMA quick_check(1)").fetchall() != [("ok",)]:
+            raise ValueError("the file is damaged")
         return self._database
 
     @property
