@@ -51,6 +51,7 @@ def test_wrong_and_large_requests_are_refused() -> None:
         (gzip.compress(request({}))[:-9], 400),
         (gzip.compress(bytes(5 << 20)), 413),
         (request(*[{}] * 10_001), 413),
+        (request() * 10_001, 413),
         (request(*[{}] * 100, host="h" * 1_000_000), 413),
     ):
         with pytest.raises(ApiError) as caught:

@@ -35,7 +35,10 @@ def decode_logs(body: bytes, *, as_json: bool) -> tuple[list[tuple[str, str]], i
     """Return location and text of each record, and the number of records that are too long. Errors 400 and 413."""
     logs: list[tuple[str, str]] = []
     rejected = text_bytes = 0
-    for group in _request(body).resource_logs:
+    groups = _request(body).resource_logs
+    if len(groups) > MAX_OTLP_RECORDS or sum(len(each.scope_logs) for each in groups) > MAX_OTLP_RECORDS:
+        raise failure(1012, f"a request has at most {MAX_OTLP_RECORDS} resources and scopes", status=413)
+    for group in groups:
         resource = _members(group.resource.attributes)
         names = (str(resource.get(name, "-"))[:100] for name in ("host.name", "service.name"))
         location = "/".join(["otlp", *(_NO_NAME.sub("_", name) for name in names)])
