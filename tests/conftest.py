@@ -7,12 +7,16 @@ from __future__ import annotations
 
 import gc
 import os
+import shutil
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
 
+from garrison.config.home import Home
+from garrison.config.memory_names_store import memory_paths
 from garrison.ground.garbage import collect_rarely
 
 if sys.dont_write_bytecode:
@@ -37,6 +41,18 @@ settings.register_profile(
     print_blob=True,
 )
 settings.load_profile("garrison")
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _clean_shared_memory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Delete the files that the killed nodes of this run left in shared memory."""
+    yield
+    for root, folders, _ in os.walk(tmp_path_factory.getbasetemp()):
+        if "queue" in folders:
+            folders.clear()
+            paths = memory_paths(Home(Path(root)))
+            paths.counts.unlink(missing_ok=True)
+            shutil.rmtree(paths.journal, ignore_errors=True)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shutil
 from pathlib import Path
 
 import pytest
@@ -11,7 +12,9 @@ import pytest
 from garrison.channel import journal_store
 from garrison.channel.journal_store import EventJournal, LeftSegment, journal_folder
 from garrison.config.home import Home
+from garrison.config.memory_names_store import MemoryPaths, memory_paths, renew_memory_names
 from garrison.config.model import JournalMode
+from garrison.ground.entropy import SystemEntropy
 from tests.support.clock import FakeClock
 from tests.support.wait import until
 
@@ -110,3 +113,27 @@ def test_one_sync_covers_many_reads(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
     asyncio.run(play())
     assert sizes == [path.stat().st_size for path in files(tmp_path)]
+
+
+def test_a_deleted_journal_begins_again(tmp_path: Path) -> None:
+    journal = journal_in(tmp_path)
+    journal.append("001", 1.0, [b"before"], is_sealed=True)
+    shutil.rmtree(Home(tmp_path).event_journal)
+    journal.append("001", 2.0, [b"after"], is_sealed=True)
+    journal.close()
+    assert left(tmp_path) == [b"after"]
+
+
+def test_names_in_shared_memory_return_only_after_a_kill(tmp_path: Path) -> None:
+    home = Home(tmp_path / "home")
+
+    def start() -> MemoryPaths:
+        home.root.mkdir(exist_ok=True)
+        renew_memory_names(home, SystemEntropy(), tmp_path)
+        return memory_paths(home, tmp_path)
+
+    stopped, killed = start(), start()
+    killed.journal.mkdir()
+    assert start() == killed
+    shutil.rmtree(home.root)
+    assert len({*stopped, *killed, *start()}) == 6

@@ -147,3 +147,24 @@ def test_a_restart_remembers_only_written_events(tmp_path: Path, is_written: boo
 
     asyncio.run(play())
     assert alerted(tmp_path) == [line(0)]
+
+
+def test_a_fatal_upload_stops_ending_the_node(tmp_path: Path) -> None:
+    upload = [("1", b"API-Webhook", line(number), 1e9, b"") for number in range(2)]
+    Home(tmp_path).logs.mkdir()
+
+    async def play() -> None:
+        with pytest.raises(Killed):
+            NodeRun(tmp_path, line(0)).journals.offer_own(upload)
+        for _ in range(2):
+            with pytest.raises(Killed):
+                await NodeRun(tmp_path, line(0)).replay()
+        last = NodeRun(tmp_path, line(0))
+        await last.replay()
+        last.journals.offer_own(upload)
+        await last.sink.flush()
+        last.journals.end(has_all_events=True)
+
+    asyncio.run(play())
+    assert alerted(tmp_path) == [line(1), line(1)] and not Home(tmp_path).event_journal.exists()
+    assert [row["queue"] for row in read_rows(Home(tmp_path).fatal_events)] == ["1"]

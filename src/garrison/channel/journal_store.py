@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import hashlib
 import logging
 import os
 import stat
@@ -26,13 +25,13 @@ from typing import NamedTuple
 import msgspec
 
 from garrison.config.home import Home
+from garrison.config.memory_names_store import SHARED_MEMORY, memory_paths
 from garrison.config.model import JournalMode
 from garrison.ground.clock import Clock
 from garrison.ground.files import sync_folder
 from garrison.ground.tasks import start
 
 JOURNAL_FORMAT = 1
-SHARED_MEMORY = Path("/dev/shm")
 
 SEGMENT_BYTES = 256 << 10
 """Half creates files twice as often; twice keeps more finished records, and makes a fatal event harder to find."""
@@ -43,6 +42,10 @@ MAX_SEGMENTS = 128
 RETRY_S = 10.0
 """Pause after a failed write. Half writes more lines to the log; twice leaves more events without the journal."""
 
+CHECK_EVERY_S = 1.0
+"""Time between checks that the open file still exists. Half takes more system calls; twice leaves more events without
+the journal."""
+
 SYNC_EVERY_S = 0.025
 """Half syncs the disk twice as often; twice loses more events in a power failure."""
 
@@ -52,7 +55,7 @@ log = logging.getLogger(__name__)
 
 
 class JournalRecord(NamedTuple):
-    """One read: envelopes with the agent's id as `source`, or lines with the address of a syslog sender."""
+    """One read: envelopes with the agent's id as `source`, or lines with their location."""
 
     is_sealed: bool
     source: str
@@ -68,8 +71,7 @@ def journal_folder(home: Home, mode: int) -> Path:
     """The folder of all journals of a node; on the disk where the system has no shared memory."""
     if mode > JournalMode.MEMORY or not os.access(SHARED_MEMORY, os.W_OK):
         return home.event_journal
-    digest = hashlib.blake2b(os.fsencode(home.root.resolve()), digest_size=12).hexdigest()
-    return SHARED_MEMORY / f"garrison-{digest}-journal"
+    return memory_paths(home, SHARED_MEMORY).journal
 
 
 def check_owner(folder: Path) -> None:
@@ -98,7 +100,7 @@ class EventJournal:
         self._segments: deque[_WrittenSegment] = deque()
         self._descriptor = -1
         self._full_at = self._released = 0
-        self._retry_at = float("-inf")
+        self._retry_at = self._checked_at = float("-inf")
         self._syncing: asyncio.Task[None] | None = None
         self.position = 0
         """The bytes of all records so far."""
@@ -107,6 +109,9 @@ class EventJournal:
     def append(self, source: str, at: float, messages: Sequence[bytes], *, is_sealed: bool) -> None:
         """Store one read; see `JournalRecord`. `at` is in seconds since 1970."""
         try:
+            if abs(at - self._checked_at) >= CHECK_EVERY_S:
+                self._checked_at = at
+                self._forget_deleted()
             if self.position >= self._full_at and not self._begin_segment():
                 return
             body = _encode((is_sealed, source, at, messages))
@@ -119,6 +124,13 @@ class EventJournal:
         if self._syncs and self._syncing is None:
             self._syncing = start(self._sync(self.position), name="journal")
         self.position += len(record)
+
+    def _forget_deleted(self) -> None:
+        if self._descriptor >= 0 and not os.fstat(self._descriptor).st_nlink:
+            text = "Another program deleted the event journal in %s. Check RemoveIPC in logind.conf."
+            log.warning(text, self._folder)
+            self._close()
+            self._segments.clear()
 
     def _begin_segment(self) -> bool:
         if self._is_off or self._clock.monotonic() < self._retry_at:
@@ -234,7 +246,7 @@ class LeftSegment:
 
 
 def _write_header(path: Path, header: bytes) -> None:
-    with path.open("r+b", buffering=0) as file:
+    with os.fdopen(os.open(path, os.O_WRONLY | os.O_NOFOLLOW), "wb", buffering=0) as file:
         file.write(header)
 
 

@@ -82,6 +82,7 @@ class Home:
     """Alerts and archive records that could not be written before the node ended."""
     recent_event_ids = _HomePath("queue/recent-event-ids")
     event_journal = _HomePath("queue/event-journal")
+    memory_salt = _HomePath("queue/shared-memory-salt")
     output_state = _HomePath("queue/outputs")
     drain_mark = _HomePath("queue/drained.json")
     known_nodes = _HomePath("queue/known_nodes.json")

@@ -38,7 +38,7 @@ def make_api(node: Node, command_deps: CommandDependencies) -> ApiPart | None:
         return console_server(application, settings, node.node_name, node.clock, node.entropy)
 
     deps = ApiDependencies(
-        analysis=node.analysis.pipeline,
+        analysis=node.event_journals,
         logtest=node.logtest,
         status=node.status.status,
         reload=node.config_reload.reload,

@@ -14,6 +14,7 @@ from typing import Protocol
 
 from garrison.config.home import Home
 from garrison.config.load import load_manager
+from garrison.config.memory_names_store import renew_memory_names
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import GarrisonError
@@ -61,6 +62,7 @@ async def serve(home: Home, clock: Clock, entropy: Entropy) -> int:
     try:
         loaded = load_manager(home)
         claim_formats(home)
+        renew_memory_names(home, entropy)
         node = Node(home, loaded, clock, entropy)
     except GarrisonError as error:
         return _failed(error)

@@ -1,6 +1,6 @@
 """Counts received and written events in shared memory, which survives a killed process.
 
-    /dev/shm/garrison-<digest of the home>      numbers of 8 bytes, one writer each
+    /dev/shm/garrison-<digest>                  numbers of 8 bytes, one writer each
     WRITTEN | REPORTED | SERVER | HUB | one for each acceptor
 
 Shared memory is used instead of a file, because writing to it never waits for a hanging disk. A restart of the host
@@ -10,14 +10,16 @@ read. They contain events that were not yet acknowledged, which agents of this p
 
 from __future__ import annotations
 
-import hashlib
+import contextlib
 import logging
 import mmap
 import os
 import struct
 from pathlib import Path
 
-FOLDER = Path("/dev/shm")
+from garrison.config.home import Home
+from garrison.config.memory_names_store import SHARED_MEMORY, memory_paths
+
 SIZE_BYTES = 1024
 SHOWN_FOR_S = 900.0
 """The status shows a loss for this time. Halving it may be missed by monitoring; doubling it hides newer problems
@@ -35,10 +37,9 @@ log = logging.getLogger(__name__)
 class EventCounts:
     """The counts of one node. Each process opens them and writes its own."""
 
-    def __init__(self, home: Path, folder: Path = FOLDER) -> None:
+    def __init__(self, home: Path, folder: Path = SHARED_MEMORY) -> None:
         """Where shared memory is not available, the counts end with the process."""
-        digest = hashlib.blake2b(os.fsencode(home.resolve()), digest_size=12).hexdigest()
-        self._path = folder / f"garrison-{digest}"
+        self._path = memory_paths(Home(home), folder).counts
         try:
             self._map = _open(self._path)
         except OSError as error:
@@ -68,7 +69,8 @@ class EventCounts:
 
     def end(self) -> None:
         """Deletes the counts, because the node ended normally."""
-        self._path.unlink(missing_ok=True)
+        with contextlib.suppress(OSError):  # missing, read-only, or of another user
+            self._path.unlink()
 
 
 class KillLoss:

@@ -1,4 +1,4 @@
-"""The event journals of a node: it writes that of syslog, and replays those of killed processes.
+"""The event journals of a node: it writes those of syslog and the API, and replays those of killed processes.
 
 An event may itself have ended the process. So a replay notes which events it passes to the analysis. If the process
 ends again, the next replay passes them in smaller steps. A single event that ends it goes to `logs/fatal-events.json`.
@@ -12,6 +12,7 @@ import logging
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from itertools import groupby
 from pathlib import Path
 from typing import Protocol
 
@@ -47,6 +48,7 @@ class JournaledAnalysis(Protocol):
     def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool: ...
     def offer_own(self, events: Sequence[Event]) -> bool: ...
     def after_written(self, callback: Callable[[], None]) -> None: ...
+    def has_room(self) -> bool: ...
     async def room(self) -> None: ...
 
 
@@ -69,6 +71,8 @@ class NodeJournals:
         self._clock = clock
         self._folders = {journal_folder(home, each) for each in JournalMode}  # the mode may have changed
         self._syslog = EventJournal(home, mode, "syslog", clock)
+        self._api = EventJournal(home, mode, "api", clock)
+        self._fatal_texts: set[bytes] = set()
         self._left: deque[Path] = deque()
         self._wakeup = Wakeup()
         self._fault = ""
@@ -78,7 +82,7 @@ class NodeJournals:
 
     def problem(self) -> str:
         """The text for operators; empty while all is well."""
-        return self.agents.problem or self._syslog.problem or self._fault
+        return self.agents.problem or self._syslog.problem or self._api.problem or self._fault
 
     # -- the sink of syslog servers
 
@@ -92,6 +96,25 @@ class NodeJournals:
     async def room(self) -> None:
         """As `EventPipeline.room`."""
         await self._analysis.room()
+
+    # -- the sink of the API
+
+    def offer_own(self, events: Sequence[Event]) -> bool:
+        """As `EventPipeline.offer_own`. The journal finds a fatal event, which its caller would send forever."""
+        events = [event for event in events if event[2] not in self._fatal_texts]
+        for (location, at), group in groupby(events, lambda event: (event[1], event[3])):
+            self._api.append(location.decode(), at, [event[2] for event in group], is_sealed=False)
+        has_room = self._analysis.offer_own(events)
+        self._analysis.after_written(partial(self._api.release, self._api.position))
+        return has_room
+
+    def has_room(self) -> bool:
+        """As `EventPipeline.has_room`."""
+        return self._analysis.has_room()
+
+    def after_written(self, callback: Callable[[], None]) -> None:
+        """As `EventPipeline.after_written`."""
+        self._analysis.after_written(callback)
 
     # -- replay
 
@@ -133,7 +156,8 @@ class NodeJournals:
 
     async def _replay(self, segment: LeftSegment, stop: Stop) -> bool:
         """True when all events of the segment are written; False after `stop`."""
-        events = [event for record in segment.records for event in self._events(record)]
+        queue = "1" if segment.path.name.endswith("-api") else "2"
+        events = [event for record in segment.records for event in self._events(record, queue)]
         if segment.damaged_bytes:
             log.error("The last %d bytes of %s are damaged and skipped.", segment.damaged_bytes, segment.path)
         done, suspect_end = segment.replayed, min(segment.replaying, len(events))
@@ -156,9 +180,9 @@ class NodeJournals:
             done = end
         return True
 
-    def _events(self, record: JournalRecord) -> Iterator[Event]:
+    def _events(self, record: JournalRecord, queue: str) -> Iterator[Event]:
         if not record.is_sealed:
-            yield from (("2", record.source.encode(), line, record.at, b"") for line in record.messages)
+            yield from ((queue, record.source.encode(), line, record.at, b"") for line in record.messages)
             return
         agent, unreadable = self._agent_of(record.source), 0
         for message in _decrypted(agent, record.messages):
@@ -173,6 +197,7 @@ class NodeJournals:
     def _set_aside(self, event: Event) -> None:
         queue, location, message, at, identity = event
         self._ban(identity)
+        self._fatal_texts.add(message)
         path = self._home.fatal_events
         self._fault = f"an event from {printable(location, 200)} ended this node repeatedly and is skipped"
         try:
@@ -197,6 +222,7 @@ class NodeJournals:
             self._analysis.after_written(delete)
         self.agents.close()
         self._syslog.close()
+        self._api.close()
         for folder in self._folders:
             with contextlib.suppress(OSError):  # missing, or not empty
                 folder.rmdir()
