@@ -17,10 +17,13 @@ SECTIONS = """<!-- the former one: <password>PLANTED-1</password>, or PLANTED-2 
   <options>{"a": "PLANTED 6"}</options><!-- <api_key><![CDATA[PLANTED<7]]></api_key> --></integration>
 <output><type>webhook</type><password>PLANTED&amp;8</password><token>734519</token><header x="PLANTED-9"/></output>
 <wodle name="command"><command>mysql -pPLANTED-10</command></wodle>
+<feeds><url>https://f.example/f?k=PLANTED-13</url><proxy>http://u:PLANTED/14@p</proxy>
+  <proxy_credentials>u:48213</proxy_credentials></feeds>
 <history><s3><url>s3://u:PLANTED-11@b</url></s3></history>
 <output><type>PLANTED-12</type><secret>PLANTED-12</secret></output>"""
 LOG = f"""PLANTED-1 PLANTED-3 'PLANTED-4' PLANTED-5 PLANTED 6 PLANTED<7 PLANTED&8 PLANTED%268 734519 {KEY}
 ran mysql -pPLANTED-10; PLANTED enrollment; PLANTED-agent; PLANTED-first; {"PLANTED0" * 8}
+48213 http://other:PLANTED/f@proxy:3128 http://other:PLANTED?g@proxy
 Bearer PLANTED.a.b https://u:PLANTED-a@h/PLANTED-b?c=PLANTED-c "password": "x PLANTED-d" api_key=PLANTED-e
 -----BEGIN PRIVATE KEY-----\nPLANTED\n-----END PRIVATE KEY-----
 agent web-1 connected from 192.0.2.1"""
@@ -44,6 +47,8 @@ def test_no_secret_is_in_the_archive(end: str, tmp_path: Path) -> None:
         "api/configuration/api.yaml": "# PLANTED\nodd: {a: [PLANTED]}",
         "api/configuration/security/first-passwords.txt": "wazuh: PLANTED-first",
         "logs/ossec.log": f"{'PLANTED ' * (MAX_LOG_BYTES // 8)}\n{LOG}",
+        ".config/garrison/contexts.json": "PLANTED",
+        ".config/garrison/feeds.key": "PLANTED",
         "logs/alerts/alerts.json": "PLANTED",
     }.items():
         (home / name).parent.mkdir(parents=True, exist_ok=True)
@@ -57,7 +62,7 @@ def test_no_secret_is_in_the_archive(end: str, tmp_path: Path) -> None:
     assert [
         line
         for line in lines
-        if "PLANTED" in line or KEY in line or {"734519", "<token>734519</token>"} & {*line.split()}
+        if "PLANTED" in line or KEY in line or {"48213", "734519", "<token>734519</token>"} & {*line.split()}
     ] == []
     assert "agent web-1 connected from 192.0.2.1" in texts["logs/ossec.log"]
     assert "does not run" in texts["missing.txt"] and "msgspec" in texts["system.json"]

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from garrison.cli.main import main
-from garrison.cli.target.options import cluster_url
+from garrison.cli.main import main, make_parser
+from garrison.cli.target.options import chosen_context, cluster_url
 from garrison.cluster.control.client import find_home
 from garrison.cluster.control.context_store import contexts_path
 
@@ -69,3 +69,15 @@ def test_a_file_that_cannot_be_read_is_named_and_kept(content: str, capsys: Capt
 def test_urls_have_one_spelling() -> None:
     given = ["M1", "https://m1/", "[::1]:5"]
     assert list(map(cluster_url, given)) == ["https://m1:55000", "https://m1:443", "https://[::1]:5"]
+
+
+def test_the_token_of_one_cluster_goes_to_no_other(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
+    monkeypatch.setenv("GARRISON_CLUSTER", "m2")
+    monkeypatch.setenv("GARRISON_TOKEN", "a.b.c")
+    assert main("--context prod cluster terms".split()) == 1
+    assert "no token for this cluster" in capsys.readouterr().err
+
+
+def test_a_url_of_two_contexts_means_the_current_one() -> None:
+    assert main("context add reader --cluster m1".split()) == main("context use reader".split()) == 0
+    assert chosen_context(make_parser().parse_args("cluster terms --cluster m1".split()))[0] == "reader"

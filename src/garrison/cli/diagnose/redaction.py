@@ -40,6 +40,7 @@ _SHAPES = (
     r"\beyJ[\w.-]{16,}|\bscrypt\$\S+",
     r"(?i)\b(?:Bearer|Basic) ([\w.+/=-]{8,})",
     r"://([^\s/]*)@",
+    r"://([^\s/:]*:\S{0,256})@",  # people forget to escape a slash in a password
     r"://[^\s/?]*[/?](\S+)",
     rf"""(?i)(?:{_SECRET_WORD})\w{{0,8}}(?:["']? ?=|["']:) ?("[^"\n]*"|'[^'\n]*'|\S+)""",
     r"(?i)(?:OSSEC PASS|password|token|secret): (\S+)",
@@ -66,6 +67,8 @@ def hidden_values(xml_text: str) -> set[str]:
         for value in () if _is_plain(name, text) else (text, unescape(text)):
             if _sounds_secret(name):
                 found |= secrets_of([XmlElement("secret", 0, text=value)])
+                if name.endswith("credentials"):  # USER:PASSWORD
+                    found.add(value.split(":", 1)[-1])
             elif len(value) >= MIN_TOKEN_CHARS:
                 found.add(value)
     return found

@@ -78,12 +78,17 @@ def chosen_context(options: argparse.Namespace) -> tuple[str, ToolContext]:
     if options.context:
         return options.context, load_contexts().named(options.context)
     if text := options.cluster or os.environ.get("GARRISON_CLUSTER"):
-        url = cluster_url(text)
-        stored = (each for each in load_contexts().contexts.items() if each[1].cluster == url)
-        return next(stored, ("", ToolContext(cluster=url)))
+        return _context_at(cluster_url(text))
     if not os.environ.get("GARRISON_HOME") and (known := load_contexts()).current:
         return known.current, known.named(known.current)
     return "", ToolContext()
+
+
+def _context_at(url: str) -> tuple[str, ToolContext]:
+    """Return the context with this URL. The current one comes first, because another one may have more rights."""
+    known = load_contexts()
+    found = [each for each in known.contexts.items() if each[1].cluster == url]
+    return max(found, key=lambda each: each[0] == known.current, default=("", ToolContext(cluster=url)))
 
 
 def chosen_ca_file(options: argparse.Namespace, context: ToolContext) -> str:
@@ -99,10 +104,12 @@ def find_target(options: argparse.Namespace) -> LocalTarget | RemoteTarget:
     from garrison.cli.target.https_client import RemoteTarget
 
     ca_file = chosen_ca_file(options, context)
-    if token := os.environ.get("GARRISON_TOKEN", "").strip():
+    token, issuer = os.environ.get("GARRISON_TOKEN", "").strip(), os.environ.get("GARRISON_CLUSTER")
+    if token and (not issuer or cluster_url(issuer) == context.cluster):  # another cluster must not see it
         return RemoteTarget(context.cluster, ca_file, token)
     if not context.token:
         raise Refused(
-            f"no token for this cluster: run garrison login --cluster {context.cluster}, or set GARRISON_TOKEN"
+            f"no token for this cluster: run garrison login --cluster {context.cluster}, "
+            "or set GARRISON_CLUSTER and GARRISON_TOKEN for it"
         )
     return RemoteTarget(context.cluster, ca_file, context.token, name)
