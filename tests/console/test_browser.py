@@ -140,7 +140,7 @@ def test_silence_a_rule_for_one_host_and_test_a_log_as_that_host(lab: Place) -> 
     url = lab.url(lab.nodes.wait(lab.nodes.master, what="one master"))
     with visitor(lab.chromium, url, lab.password) as page:
         page.goto(f"{url}/rules/silence?rule=200104&host=web-01")
-        page.get_by_role("button", name="Silence on all nodes").click()
+        page.get_by_role("button", name="Silence these alerts").click()
         expect(page.locator(".message.good[role=status]")).to_contain_text("119000")
         page.goto(f"{url}/logtest")
         page.fill(

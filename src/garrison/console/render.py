@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from datetime import datetime
 from functools import cache
@@ -45,6 +46,7 @@ def environment() -> Environment:
         "translated": _translated,
         "phrase": _phrase,
         "described": _described,
+        "rule_title": _rule_title,
     }
     found.globals |= {
         "asset": lambda name: assets()[name].path,
@@ -126,6 +128,12 @@ def _phrase(context: Context, text: str, topic: str = "problem") -> str:
 @pass_context
 def _described(context: Context, description: str, rule: int | str) -> str:
     return _phrase(context, description, f"rule {rule}")
+
+
+@pass_context
+def _rule_title(context: Context, description: str, rule: int | str) -> str:
+    """Return the description with `[title]` for `$(sca.check.title)`, because long names fill a narrow list."""
+    return _described(context, re.sub(r"\$\((?:\w+\.)*(\w+)\)", r"[\1]", str(description)), rule)
 
 
 def size(count: float | None) -> str:

@@ -62,3 +62,25 @@ async def test_a_refusal_is_explained_in_chinese_and_changes_nothing(tmp_path: P
             assert reason in await lab.get("/users")
         assert await custom(lab, "users") == []
         assert (await lab.ask("POST", "/users/all/delete", form)).status == 404
+
+
+@played
+async def test_nobody_gets_more_rights_than_intended(tmp_path: Path) -> None:
+    async with console(tmp_path) as lab:
+
+        async def attempt(path: str, **form: str) -> str:
+            proof = list(lab.console.sessions._all.values())[-1].proof
+            await lab.ask("POST", path, {"proof": proof, **form}, {"referer": "https://c/roles"})
+            return await lab.get("/roles")
+
+        await lab.post("/roles", name="team")
+        grant = {"action": "security:update", "effect": "allow"}
+        assert "a group cannot limit" in await attempt("/roles/100/grant", group="blue", **grant)
+        await lab.post("/roles/100/grant", action="security:read", effect="allow")
+        await lab.post("/users", name="analyst", new=PASSWORD, again=PASSWORD, role="100")
+        before = [await custom(lab, kind) for kind in ("users", "roles", "policies")]
+        await lab.log_in("analyst", PASSWORD)
+        for path in ("/users", "/users/100/roles", "/users/1/password", "/roles/100/grant"):
+            page = await attempt(path, name="second", role="1", new=PASSWORD, again=PASSWORD, **grant)
+            assert "message bad" in page and "security:" in page
+        assert [await custom(lab, kind) for kind in ("users", "roles", "policies")] == before

@@ -4,14 +4,10 @@ from __future__ import annotations
 
 import json
 import re
-from fnmatch import fnmatch
 from html import unescape
 from pathlib import Path
 from typing import Any
 
-import pytest
-
-from garrison.api.enrollment.steps import EnrollmentOptions, download, steps
 from tests.support.api.played import PlayedApi, listed
 from tests.support.api.played import played as api_of
 from tests.support.console.pages import Lab, console
@@ -45,6 +41,7 @@ async def test_commands_are_made_of_the_form(tmp_path: Path) -> None:
             "name": "web01",
         }
         assert "Insert the password" in page and "knock on it" in page
+        assert page.index("agent package 4.") < page.index("Insert the password") < page.index("step-1")
 
 
 @played
@@ -202,11 +199,3 @@ async def test_who_came_in_is_a_region_of_its_own(tmp_path: Path) -> None:
         api.answers["GET /x/v1/enrollment/recent"] = listed(one)
         page = await lab.get("/enroll?only=recent")
         assert "012 mail" in page and "pending" in page and "<html" not in page and len(api.calls) == 1
-
-
-@pytest.mark.parametrize("system", ["deb", "rpm", "macos", "windows"])
-def test_the_download_has_the_name_that_the_installation_expects(system: str) -> None:
-    fetched = download("package", system)[0].text.rpartition("wazuh-agent")[2].rstrip('"')
-    install = steps("package", EnrollmentOptions(system=system, address="m1"))[0].text
-    assert fnmatch(fetched, install.partition("wazuh-agent")[2].split()[0])
-    assert download("garrison", system) == download("package", "container") == []

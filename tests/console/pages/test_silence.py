@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
+from urllib.parse import urlencode
 
 import pytest
 
@@ -37,8 +38,12 @@ async def test_the_rehearsed_file_is_saved_only_on_request(
         assert "effect on past events is unknown: no" in await lab.get(page)
         lab.node.cluster.answers["job_start"] = JOB
         assert (await lab.post("/rules/silence/preview", rule="5710", **scope)).endswith(f"job={JOB.id}")
+        shown = urlencode(scope)
+        assert f'name="shown" value="{shown}"' in await lab.get(page)
+        widened = await lab.post("/rules/silence", rule="5710", shown=shown)
+        assert widened == f"/rules/silence?rule=5710&job={JOB.id}"
         assert FILE not in lab.node.cluster.files
-        await lab.post("/rules/silence", rule="5710", **scope)
+        await lab.post("/rules/silence", rule="5710", shown=shown, **scope)
         assert lab.node.cluster.files[FILE] == rehearsed.encode()
         assert "neither an IP address" in await lab.get("/rules/silence?rule=5710&address=web", 400)
         assert "Sigma" in await lab.get("/rules/silence?rule=99", 404)

@@ -23,13 +23,6 @@ OWN_HOME = "/opt/garrison-agent"
 AUTHORITY = "manager-ca.pem"
 """The file name of the trusted certificates below an agent's home. It is written before the agent starts."""
 WINDOWS_HOME = r"C:\Program Files (x86)\ossec-agent"
-PACKAGES = "https://packages.wazuh.com/4.x"
-PACKAGE_PATHS = {
-    "deb": f"apt/pool/main/w/wazuh-agent/wazuh-agent_{PROTOCOL}-1_$(dpkg --print-architecture).deb",
-    "rpm": f"yum/wazuh-agent-{PROTOCOL}-1.$(uname -m).rpm",
-    "macos": f"macos/wazuh-agent-{PROTOCOL}-1.$(uname -m | sed s/x86_/intel/).pkg",
-    "windows": f"windows/wazuh-agent-{PROTOCOL}-1.msi",
-}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,7 +52,7 @@ class EnrollmentOptions:
 
 @dataclass(frozen=True, slots=True)
 class EnrollmentStep:
-    """One command. `what` is download, install, trust, enroll, key, start or test; `shell` is sh or powershell."""
+    """One command. `what` is `install`, `trust`, `enroll`, `key`, `start` or `test`; `shell` is `sh` or `powershell`."""
 
     what: str
     shell: str
@@ -86,20 +79,6 @@ def steps(way: str, options: EnrollmentOptions) -> list[EnrollmentStep]:
         *trust,
         EnrollmentStep("start", shell, _start(options.system)),
     ]
-
-
-def download(way: str, system: str) -> list[EnrollmentStep]:
-    """The command that fetches the stock package from its makers into the current folder; none if it needs no file."""
-    if way != "package" or system not in PACKAGE_PATHS:
-        return []
-    url = f"{PACKAGES}/{PACKAGE_PATHS[system]}"
-    if system == "windows":
-        return [
-            EnrollmentStep(
-                "download", "powershell", f"Invoke-WebRequest -Uri {url} -OutFile {url.rpartition('/')[2]}"
-            )
-        ]
-    return [EnrollmentStep("download", "sh", f'curl -fLO "{url}"')]
 
 
 def port_test(options: EnrollmentOptions) -> EnrollmentStep:

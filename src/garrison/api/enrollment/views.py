@@ -8,7 +8,7 @@ from typing import Any
 
 from garrison.api.agents.views import demand_key, required_row, visible_agents
 from garrison.api.enrollment.fallbacks import fallbacks, on_other_ports
-from garrison.api.enrollment.steps import EnrollmentOptions, EnrollmentStep, download, port_test, steps
+from garrison.api.enrollment.steps import EnrollmentOptions, EnrollmentStep, port_test, steps
 from garrison.api.enrollment.trust import EnrollmentTrust, trust
 from garrison.api.http import envelope
 from garrison.api.http.envelope import result_texts
@@ -60,7 +60,6 @@ async def commands(call: Call, api: Api) -> Answer:
     return envelope.data_result(
         {
             "test": _item(port_test(options)),
-            "download": [_item(each) for each in download(way, options.system)],
             "steps": [_item(each) for each in steps(way, options)],
             "addresses": list(options.addresses),
             "left_out": on_other_ports(nodes, known.agent_port),

@@ -8,6 +8,7 @@ from garrison.console.choices import names
 from garrison.console.page import Page, PageRoute, page_route
 from garrison.console.ports import ApiFault
 from garrison.console.visit import FormFields, PageData, Visit
+from garrison.ground.version import PROTOCOL
 
 SYSTEMS = ("deb", "rpm", "windows", "macos", "container")
 WAYS = ("package", "garrison")
@@ -89,6 +90,7 @@ async def _page(
         "agents/enroll.html",
         {
             "selection": selection,
+            "package_version": PROTOCOL,
             "has_own": selection["os"] in OF_OWN_AGENT,
             "addresses": addresses,
             "trust": trust,

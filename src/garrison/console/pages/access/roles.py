@@ -102,12 +102,15 @@ def policies_for(
 ) -> list[dict[str, Any]]:
     """Return one policy for each set of resources. A `group` limits the actions on agents and on groups.
 
-    `actions` is the answer to `/security/actions`.
+    `actions` is the answer to `/security/actions`. Any other action with a group raises `ApiFault` 400, because it
+    would apply to the whole cluster.
     """
     by_resources: dict[tuple[str, ...], list[str]] = {}
     for action in sorted(actions.keys() & chosen):
         kinds = actions[action]["resources"]
         limited = tuple(f"{kind}:{group}" for kind in kinds if group and kind in ("agent:group", "group:id"))
+        if group and not limited:
+            raise ApiFault(400, f"a group cannot limit {action}: add this action without a group")
         by_resources.setdefault(limited or tuple(f"{kind}:*" for kind in kinds), []).append(action)
     return [
         {"actions": found, "resources": resources, "effect": effect}

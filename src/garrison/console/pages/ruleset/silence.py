@@ -69,6 +69,7 @@ async def show(visit: Visit) -> Page:
             "rule": await _parent(visit, query),
             "draft": await _draft(visit, query),
             "scope": {name: query[name] for name in SCOPE},
+            "shown": _scope_text(query),
             "file": f"{FOLDER}/{FILE}",
             "status": await rehearsal_status(visit, query["job"]) if query["job"] else None,
             "rows": ROWS,
@@ -79,7 +80,17 @@ async def show(visit: Visit) -> Page:
 
 
 async def save(visit: Visit) -> Redirect:
-    """Add the rule to the file on all nodes. The API refuses if somebody else writes the file at the same time."""
+    """Add the rule to the file on all nodes. The API refuses if somebody else writes the file at the same time.
+
+    Conditions that were edited after the preview get a new preview, so that nobody silences more than the page showed.
+    """
+    if visit.form["shown"] != _scope_text(visit.form):
+        visit.notify(
+            error_message(
+                "Nothing was saved, because you changed the conditions. Check the new effect, then confirm."
+            )
+        )
+        return await preview(visit)
     draft = await _draft(visit, visit.form)
     overwrite = True if draft.before is not None else None
     await visit.replace(
@@ -92,6 +103,10 @@ async def save(visit: Visit) -> Redirect:
         )
     )
     return Redirect(f"/rules/files/rules/{FILE}?{urlencode({'folder': FOLDER, 'rule': draft.number})}")
+
+
+def _scope_text(fields: FormFields) -> str:
+    return urlencode({name: fields[name] for name in SCOPE if fields[name]})
 
 
 async def _parent(visit: Visit, fields: FormFields) -> Any:
