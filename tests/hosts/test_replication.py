@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -35,7 +35,9 @@ from tests.support.wait import until
 
 
 @asynccontextmanager
-async def running(root: Path, link: EngineLink, peer: str) -> AsyncIterator[HostStates]:
+async def running(
+    root: Path, link: EngineLink, peer: str, is_master: Callable[[], bool] = lambda: True
+) -> AsyncIterator[HostStates]:
     """Agent 001 is at the node w1, and 002 elsewhere. Other agents are not registered."""
     deps = HostDependencies(
         link=link,
@@ -45,7 +47,7 @@ async def running(root: Path, link: EngineLink, peer: str) -> AsyncIterator[Host
         send=lambda agent, message: asyncio.sleep(0),
         node_of=lambda agent: "w1" if agent == "001" else "m1",
         is_registered=lambda agent: agent in ("001", "002"),
-        may_delete=lambda: True,
+        may_delete=is_master,
     )
     hosts, stop = HostStates(root, 30 * 86400, deps), Stop()
     dependencies(link).dispatcher.add(hosts.replica, hosts.replica.snapshots)
@@ -174,3 +176,22 @@ async def test_only_the_sender_answers_and_reports_once(caplog: pytest.LogCaptur
     await task
     assert sent == [b"own", b"#!-sca-dump:lost:0"]
     assert caplog.messages == ["The state of agent 001 may be incomplete: a."]
+
+
+@played
+async def test_a_new_master_erases_an_agent_that_was_removed_before_its_election(
+    lab: HostLab, tmp_path: Path
+) -> None:
+    lab.put(1, PACKAGES, name="registered again")
+    lab.put(3, PACKAGES, name="removed")
+    elected = asyncio.Event()
+    async with (
+        engines(tmp_path) as (member,),
+        linked(member, "a") as link,
+        running(tmp_path, link, "b", elected.is_set) as hosts,
+    ):
+        await until(lambda: len(names(hosts)) == 2)
+        hosts.remove("001")
+        hosts.remove("003")
+        elected.set()
+        await until(lambda: names(hosts) == ["registered again"])

@@ -48,6 +48,9 @@ STATUS_WITHIN_S = 1.5
 an agent that has moved delay the others for longer."""
 ROUND_S, UPKEEP_EVERY_S = 60.0, 3600.0
 """Halved: twice the work on an idle node. Doubled: missing results and missed removals wait longer."""
+ELECTION_S, ELECTION_POLL_S = 120.0, 1.0
+"""A node remembers a removal this long, because it may become the master. Halved: after a slow election the rows stay
+until the upkeep. Doubled: the node polls for longer."""
 MAX_ORDERED = 100
 """Agents in one order. Halved: more entries in the log. Doubled: a mass removal delays answers for longer."""
 _DAY = 86400
@@ -81,6 +84,8 @@ class HostStates:
         self._replies = HostReplies(link.node_name, deps.send, clock)
         self._sender = BatchSender(link.node_name, self._append, clock, deps.entropy)
         self._removed: list[int] = []
+        self._unordered: dict[str, float] = {}
+        """Removals that this node saw while it was not the master, each with the time to forget it."""
         self._wakeup = Wakeup()
         self._overload = ""
         self.replica = HostReplica(link, self._log, self.path, clock, deps.peers, self._replies.take)
@@ -132,10 +137,14 @@ class HostStates:
                 raise FabricError("the cluster has taken the change, but this node has not applied it yet")
 
     def remove(self, agent: str) -> None:
-        """Erase the rows of a removed agent soon, if this node is the master."""
-        if self.moment and self._deps.may_delete():
+        """Erase the rows of a removed agent soon, if this node is the master or becomes it within ELECTION_S."""
+        if not self.moment:
+            return
+        if self._deps.may_delete():
             self._removed.append(agent_number(agent))
-            self._wakeup.set()
+        else:
+            self._unordered[agent] = self._deps.clock.monotonic() + ELECTION_S
+        self._wakeup.set()
 
     async def run(self, stop: Stop) -> None:
         """Run until `stop`."""
@@ -166,7 +175,7 @@ class HostStates:
         clock, intake = self._deps.clock, self._sender.intake
         upkeep_at = clock.monotonic() + UPKEEP_EVERY_S
         while not stop.is_set():
-            await first_of(self._wakeup.wait(stop), clock.sleep(ROUND_S))
+            await first_of(self._wakeup.wait(stop), clock.sleep(ROUND_S), self._take_over_removals())
             self._replies.request_results()
             dropped, intake.dropped, self._overload = intake.dropped, 0, ""
             if dropped:
@@ -181,6 +190,16 @@ class HostStates:
                     await self.upkeep()
             except (FabricError, StoreError) as error:
                 log.warning("Old host states are deleted later: %s", error)
+
+    async def _take_over_removals(self) -> None:
+        """Return when this node has become the master, and has queued the removals that may have had none."""
+        deps = self._deps
+        while not (self._unordered and deps.may_delete()):
+            await deps.clock.sleep(ELECTION_POLL_S if self._unordered else ROUND_S)
+            now = deps.clock.monotonic()
+            self._unordered = {agent: end for agent, end in self._unordered.items() if end > now}
+        self._removed += [agent_number(each) for each in self._unordered if not deps.is_registered(each)]
+        self._unordered.clear()
 
     async def _erase_removed(self) -> None:
         while some := self._removed[:MAX_ORDERED]:
