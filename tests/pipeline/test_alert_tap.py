@@ -16,7 +16,7 @@ from garrison.ruleset import FOLDER
 from garrison.search.live import AlertBatch
 from tests.support.clock import FakeClock
 
-FAILED = b"Dec 10 06:55:46 rtr sshd[24200]: Invalid user eve from 203.0.113.9 port 4001"
+FAILED = b"Dec 10 06:55:46 rtr sudo: eve : user NOT in sudoers ; PWD=/ ; USER=root ; COMMAND=/usr/bin/id"
 QUIET = b"Dec 10 06:55:46 rtr nothing[1]: nothing that a rule knows"
 
 
