@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import random
 from pathlib import Path
+from unittest.mock import Mock
 
+from garrison.channel.intake_server import EventIntake
 from garrison.wire import control, receipts
 from garrison.wire.agent_message import MAX_MESSAGE_BYTES
 from tests.agent.test_against_manager import Relay, agent_running, lay_out
@@ -34,6 +36,22 @@ def test_a_stock_agent_is_journaled_and_gets_no_receipt(tmp_path: Path) -> None:
             assert await agent.receive() == control.ACK
             assert [event.id for event in node.events] == [b""] * 300
             agent.close()
+
+    scene(play())
+
+
+def test_many_waiting_agents_cause_few_checkpoints() -> None:
+    async def play() -> None:
+        host, deps = Mock(), Mock()
+        intake = EventIntake(host, deps, 1, Mock(), Mock(), on_overload=Mock(), on_recovery=Mock())
+        intake.receipts = noted = Mock()
+        served: list[int] = []
+        host.perform.side_effect = lambda *_: intake._scheduler.spend(1_000_000)  # one agent in each round
+        noted.checkpoint.side_effect = lambda _: served.append(host.perform.call_count)
+        for _ in range(64):
+            intake.continue_later(Mock())
+        await until(lambda: host.perform.call_count == 64)
+        assert served == [32, 48, 56, 60, 62, 63, 64]
 
     scene(play())
 

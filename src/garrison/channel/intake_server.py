@@ -71,6 +71,7 @@ class EventIntake:
         self._on_recovery = on_recovery
         self._scheduler: FairScheduler[Peer] = FairScheduler()
         self._is_round_scheduled = False
+        self._turns_since_checkpoint = 0
         self._received: dict[TcpPeer, list[bytes]] = {}
         self._received_at = 0.0
         self.receipts = (
@@ -155,9 +156,14 @@ class EventIntake:
         self._is_round_scheduled = False
         self._scheduler.begin()
         while (peer := self._scheduler.next()) is not None:
+            self._turns_since_checkpoint += 1
             if peer not in self.paused:
                 self._host.perform(peer, peer.session.go_on(self._host.now(), self._host.at()))
-        self.checkpoint()
+        # A checkpoint visits every waiting peer. One in each round would take the time that an overloaded node lacks.
+        if self._turns_since_checkpoint >= len(self._scheduler):
+            self.checkpoint()
+        else:
+            self.pass_on()
         if len(self._scheduler):
             self._schedule_round()
 
@@ -217,6 +223,7 @@ class EventIntake:
     def checkpoint(self) -> None:
         """Passes all events to the node, and confirms them once they are written. No session may be in a step."""
         self.pass_on()
+        self._turns_since_checkpoint = 0
         if self.receipts is not None:
             self.receipts.checkpoint(self._received)
 
