@@ -43,7 +43,8 @@ def test_a_page_that_nobody_sees_asks_for_nothing(tmp_path: Path) -> None:
         look_away(page, True)
         asked.clear()
         page.clock.run_for(60_000)
-        assert asked == []
+        # The browser loads the icon at a time of its own choice.
+        assert [each.url for each in asked if not each.url.endswith("/mark.svg")] == []
         look_away(page, False)
         with page.expect_request("**/nodes"):
             page.clock.run_for(1_000)
