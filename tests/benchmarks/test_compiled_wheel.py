@@ -36,6 +36,9 @@ print(json.dumps([build_form(), [(v.rule.id, v.description.decode(), v.fired_tim
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.skipif(
+    os.environ.get("GARRISON_FORM") != "compiled", reason="compiles for a minute: run make test-compiled"
+)
+@pytest.mark.skipif(
     not (HAS_COMPILER and HAS_HEADERS), reason="there is no C compiler, or no headers of Python"
 )
 def test_the_compiled_wheel_judges_as_the_sources_do(tmp_path: Path) -> None:
