@@ -6,7 +6,7 @@ import asyncio
 import os
 import re
 import signal
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -59,14 +59,17 @@ def play(
     return crowd
 
 
-def lost(nodes: Cluster, crowd: list[RoamingAgent], *, may_double: bool = False) -> set[str]:
-    """Return the agents with missing lines after a drain of the node. No line may be written twice."""
+def lost(nodes: Cluster, crowd: list[RoamingAgent], *, may_double: Collection[str] = ()) -> set[str]:
+    """Return the agents with missing lines after a drain of the node.
+
+    Only lines of the agents in `may_double` may be written twice, because a replay follows a kill (decision 037).
+    """
     sent = {f"u{each.agent.id}x{number}" for each in crowd for number in range(each.sent)}
     nodes.wait(lambda: nodes.ask("m1", "status")["agents"] == 0, what="all agents gone")
     done = nodes.garrison("m1", "cluster", "drain", "m1", "--force", "--wait", "60")
     assert done.returncode == 0 and "without losing an event" in done.stdout, done.stdout + done.stderr
     found = users(nodes)
-    assert may_double or not [user for user, count in found.items() if count > 1], "no line came twice"
+    assert not [user for user, count in found.items() if count > (2 if user[1:4] in may_double else 1)]
     assert set(found) <= sent
     return {user[1:4] for user in sent - set(found)}
 
@@ -105,7 +108,7 @@ def test_a_killed_acceptor_takes_only_its_own_agents_along(node: Cluster) -> Non
         assert len(named) == before["agents"]
 
     crowd = play(node, agents, kill)
-    assert lost(node, crowd) <= set(named)
+    assert lost(node, crowd, may_double=named) <= set(named)
     node.wait(lambda: counted(node) == (len(alerts(node)),) * 2, what="the analyzer's counts")
 
 
@@ -123,7 +126,7 @@ def test_a_killed_analyzer_holds_everybody_back_until_it_is_there_again(node: Cl
         assert all(each.at for each in crowd), "nobody was disconnected"
 
     crowd = play(node, agents, kill)
-    assert not lost(node, crowd, may_double=True), "a line that was just written may be judged again"
+    assert not lost(node, crowd, may_double=[agent.id for agent in agents])
     assert node.ask("m1", "status")["lost"] == 0
     assert "The analyzer was killed by signal 9" in node["m1"].log()
     assert "events that it held are analyzed again, 0 are lost" in node["m1"].log()
