@@ -40,6 +40,8 @@ _FACILITY = (
 )
 _NGINX_HOST = _NAME + rb' (?=\w++: (?:[0-9a-f.:]++ - |\d{4}/\d\d/\d\d |\{"))'
 """nginx writes its own host name, which may differ from the name that the syslog daemon puts before it."""
+_UNIFI_MODEL = rb"[0-9a-f]{12},[\w.+-]++: (?:: )?"
+"""UniFi access points and switches write their MAC address, model and firmware before the program."""
 _PRIORITY = rb"(?:<\d{1,3}>)?"
 _STRUCTURED = rb'(?:-|(?:\[(?:[^"\]\\]|\\.|"(?:[^"\\]|\\.)*+")*+\])++)'
 
@@ -59,6 +61,8 @@ _SYSLOG = re.compile(
     + _ESXI_LEVEL
     + rb"|"
     + _NGINX_HOST
+    + rb"|"
+    + _UNIFI_MODEL
     + rb")?(?:: (?=%)|(?=CEF:\d)|(?P<program>"
     + _NAME
     + rb")(?:\[\d++\]|\])?: ?)"
@@ -102,7 +106,8 @@ _DEVICE = re.compile(
     + _ZONED
     + rb" )?)?(?:(?P<host>"
     + _HOST
-    + rb"):? ++)?(?:: )?"
+    # a UniFi name may contain blanks
+    + rb"(?:(?: [\w-]++){1,3}(?= CEF:0\|Ubiquiti))?):? ++)?(?:: )?"
     # CEF, LEEF, Cisco, FortiGate, Check Point, PAN-OS, MikroTik
     + rb"(?=CEF: ?\d\||LEEF: ?\d|%[A-Z]++-|(?:date|logver|timestamp|eventtime)=\d|devname="
     + rb"|time=\d++[|:]|\d*+,\d{4}/\d\d/|[a-z0-9]++,(?:info|warning|error)[, ])"

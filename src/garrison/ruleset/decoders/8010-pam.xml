@@ -9,12 +9,12 @@
 <!-- Test lines: recorded from Linux-PAM 1.7.0. -->
 
 <decoder name="pam">
-  <program_name type="pcre2">\(pam_[a-z0-9]+\)$</program_name>
+  <program_name type="pcre2">\(pam_[a-z0-9_]+\)$</program_name>
 </decoder>
 
 <decoder name="pam">
   <program_name type="pcre2">.</program_name>
-  <prematch type="pcre2">^pam_[a-z0-9_]+\([^)]*\): |^PAM \d+ more authentication failures?; |^PAM service\(</prematch>
+  <prematch type="pcre2">^pam_[a-z0-9_]+\([^)]*\): |^PAM \d+ more authentication failures?; |^PAM service\(|^(?:\(pam_\w+\) )?authentication failure; logname=</prematch>
 </decoder>
 
 <!-- Each field has its own pattern, because most fields are empty in most lines. -->
@@ -75,4 +75,11 @@
   <prematch type="pcre2">Consecutive login failures for user </prematch>
   <regex type="pcre2">Consecutive login failures for user (\S+)</regex>
   <order>dstuser</order>
+</decoder>
+
+<decoder name="our-pam-denied">
+  <parent>pam</parent>
+  <prematch type="pcre2">^\S+ [Aa]ccess denied for user |^Invalid verification code for </prematch>
+  <regex type="pcre2">^(?:\S+ [Aa]ccess denied for user `?|Invalid verification code for )([^\s':]+)(?:' from `(?:::ffff:)?(\d+\.[\d.]+|[0-9a-f]*:[0-9a-f]*:[0-9a-f:]+)'\s*$)?</regex>
+  <order>dstuser, srcip</order>
 </decoder>

@@ -81,6 +81,14 @@
   <order>srcuser, srcip, srcport</order>
 </decoder>
 
+<!-- The client chooses names before and after the address, so a line with two addresses gets none. -->
+<decoder name="our-sshd-renamed">
+  <parent>sshd</parent>
+  <prematch type="pcre2">^Disconnecting .*: Change of username </prematch>
+  <regex type="pcre2">^Disconnecting \w+ user (\S*) (\S+) port (\d+): (?!.* port \d)</regex>
+  <order>srcuser, srcip, srcport</order>
+</decoder>
+
 <decoder name="our-sshd-too-many-peer">
   <parent>sshd</parent>
   <prematch type="pcre2">^Disconnecting (?:authenticating|invalid) user </prematch>
@@ -112,8 +120,8 @@
 
 <decoder name="our-sshd-closed-user">
   <parent>sshd</parent>
-  <prematch type="pcre2">^(?:Connection (?:closed|reset) by|Disconnected from|Timeout, client not responding from) (?:authenticating |invalid )?user </prematch>
-  <regex type="pcre2">^(?:Connection (?:closed|reset) by|Disconnected from|Timeout, client not responding from) (?:authenticating |invalid )?user (.*) (\S+) port (\d+)(?: \[preauth\])?\s*$</regex>
+  <prematch type="pcre2">^(?:Connection (?:closed|reset) by|Disconnected from|Timeout, client not responding from) (?:authenticating |invalid |illegal )?user </prematch>
+  <regex type="pcre2">^(?:Connection (?:closed|reset) by|Disconnected from|Timeout, client not responding from) (?:authenticating |invalid |illegal )?user (.*) (\S+) port (\d+)(?: \[preauth\])?\s*$</regex>
   <order>srcuser, srcip, srcport</order>
 </decoder>
 
@@ -122,6 +130,13 @@
   <prematch type="pcre2">^(?:Connection (?:closed|reset) by|Disconnected from|Timeout, client not responding from) </prematch>
   <regex type="pcre2">^(?:Connection (?:closed|reset) by|Disconnected from|Timeout, client not responding from) (\S+)(?: port (\d+))?</regex>
   <order>srcip, srcport</order>
+</decoder>
+
+<decoder name="our-sshd-broken">
+  <parent>sshd</parent>
+  <prematch type="pcre2">^ssh_dispatch_run_fatal: Connection from (?:\w+ )?user </prematch>
+  <regex type="pcre2">^\S+ Connection from (?:\w+ )?user (.*) (\S+) port (\d+): </regex>
+  <order>srcuser, srcip, srcport</order>
 </decoder>
 
 <decoder name="our-sshd-no-ident">
@@ -148,14 +163,14 @@
 <decoder name="our-sshd-refused">
   <parent>sshd</parent>
   <prematch type="pcre2">^refused connect from </prematch>
-  <regex type="pcre2">^refused connect from \S+ \(([^)]+)\)|^refused connect from (\S+)</regex>
+  <regex type="pcre2">^refused connect from \S+ \((?:::ffff:)?([^)]+)\)|^refused connect from (\S+)</regex>
   <order>srcip, srcip</order>
 </decoder>
 
 <decoder name="our-sshd-keyboard">
   <parent>sshd</parent>
   <prematch type="pcre2">^error: PAM: </prematch>
-  <regex type="pcre2">^error: PAM: [^:]{1,80}? for (?:illegal user )?(.*) from (\S+)\s*$</regex>
+  <regex type="pcre2">^error: PAM: [^:]{1,80}? for (?:illegal user )?(.*) from (\S+)(?: via \S+)?\s*$</regex>
   <order>dstuser, srcip</order>
 </decoder>
 
@@ -192,4 +207,25 @@
   <prematch type="pcre2">^error: session process </prematch>
   <regex type="pcre2">^error: session process \d+ for connection from (\S+) to </regex>
   <order>srcip</order>
+</decoder>
+
+<decoder name="our-sshd-step">
+  <parent>sshd</parent>
+  <prematch type="pcre2">^(?:Partial |Postponed |Starting session: |Close session: |administratively prohibited )</prematch>
+  <regex type="pcre2">^.*? (?:for(?: invalid user)?|user) (.*) from (\S+) port (\d+)(?: id \d+| ssh2(?:: \S+ \S+)?)?(?: \[preauth\])?\s*$</regex>
+  <order>dstuser, srcip, srcport</order>
+</decoder>
+
+<decoder name="our-sshd-read-error">
+  <parent>sshd</parent>
+  <prematch type="pcre2">^Read error from remote host </prematch>
+  <regex type="pcre2">^Read error from remote host (?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]) port (\d+)</regex>
+  <order>srcip, srcport</order>
+</decoder>
+
+<decoder name="our-sshd-unusable">
+  <parent>sshd</parent>
+  <prematch type="pcre2">^User \S+ not allowed because </prematch>
+  <regex type="pcre2">^User (\S+)</regex>
+  <order>srcuser</order>
 </decoder>

@@ -6,7 +6,7 @@
          Successful su for root by ana      FAILED su for root by ana               (shadow)
          + /dev/pts/0 ana:root              - /dev/pts/0 ana:root                   (shadow, older)
 -->
-<!-- Test lines: recorded from sudo 1.9.16p2 and sudo-rs 0.2.5. Written for polkit 126. -->
+<!-- Test lines: recorded from sudo 1.9.16p2, OpenDoas 6.8.2 and sudo-rs 0.2.5. Written for polkit 126. -->
 
 <decoder name="sudo">
   <program_name type="pcre2">^sudo(?:-rs)?$</program_name>
@@ -16,10 +16,19 @@
 <decoder name="our-sudo-command">
   <parent>sudo</parent>
   <prematch type="pcre2">^\s*\S+ : (?:[^;]* ; ){0,4}? ?PWD=</prematch>
-  <regex type="pcre2">^\s*(\S+) : (?:[^;=]* ; )? ?(?:HOST=\S+ ; )?(?:TTY=(\S+) ; +)?(?:CHROOT=\S+ ; )?PWD=(.*?) ; USER=(\S+) ; (?:.*? ; )??COMMAND=(.*?)\s*$</regex>
+  <regex type="pcre2">^\s*(\S+) : (?:[^;=]* ; )? ?(?:HOST=\S+ ; )?(?:TTY=(\S+) ; +)?(?:CHROOT=\S+ ; )?PWD=(.*?) ; USER=(\S+) ; (?:(?:.*? ; )??COMMAND=(.*?))?\s*$</regex>
   <order>srcuser, tty, pwd, dstuser, command</order>
   <fts>name, srcuser, dstuser, location</fts>
   <ftscomment>A user ran something as another user through sudo for the first time.</ftscomment>
+</decoder>
+
+<!-- With `log_format=json`. The record ends with the whole environment, so syslog may cut it; a pattern still reads it. -->
+<decoder name="our-sudo-json">
+  <parent>sudo</parent>
+  <prematch type="pcre2">^@cee:</prematch>
+  <regex type="pcre2">^(?>.*?"submituser":)"((?:[^"\\]++|\\.)*+)","command":"((?:[^"\\]++|\\.)*+)","runuser":"((?:[^"\\]++|\\.)*+)"</regex>
+  <order>srcuser, command, dstuser</order>
+  <fts>name, srcuser, dstuser, location</fts>
 </decoder>
 
 <decoder name="su">
@@ -70,4 +79,21 @@
   <prematch type="pcre2"> \[USER=</prematch>
   <regex type="pcre2">^(\S+): [^\[]*\[USER=([^\]]*)\] .*?\[COMMAND=(.*)\]</regex>
   <order>srcuser, dstuser, command</order>
+</decoder>
+
+<decoder name="doas">
+  <program_name type="pcre2">^doas$</program_name>
+</decoder>
+
+<decoder name="our-doas-refused">
+  <parent>doas</parent>
+  <prematch type="pcre2">^(?:command not permitted|failed auth) for </prematch>
+  <regex type="pcre2"> for ([^\s:]+)(?:: (.*\S))?</regex>
+  <order>srcuser, command</order>
+</decoder>
+
+<decoder name="our-doas-command">
+  <parent>doas</parent>
+  <regex type="pcre2">^(\S+) ran command (.*) as (\S+) from (.*\S)</regex>
+  <order>srcuser, command, dstuser, pwd</order>
 </decoder>

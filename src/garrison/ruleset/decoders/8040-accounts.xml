@@ -83,6 +83,13 @@
   <order>dstuser, group</order>
 </decoder>
 
+<decoder name="our-usermod-members">
+  <parent>usermod</parent>
+  <prematch type="pcre2">^members of group </prematch>
+  <regex type="pcre2">^members of group (\S+) set by (\S+) to (\S+)</regex>
+  <order>group, srcuser, dstuser</order>
+</decoder>
+
 <decoder name="our-usermod-added">
   <parent>usermod</parent>
   <prematch type="pcre2">^user \S+ (?:added|removed) by \S+ (?:to|from) group </prematch>
@@ -92,8 +99,8 @@
 
 <decoder name="our-usermod-change">
   <parent>usermod</parent>
-  <prematch type="pcre2">^(?:changed?|lock|unlock) user </prematch>
-  <regex type="pcre2">^(?:changed?|lock|unlock) user '([^']*)'</regex>
+  <prematch type="pcre2">^(?:(?:changed?|lock|unlock) user(?: name)?|delete) </prematch>
+  <regex type="pcre2">^(?:(?:changed?|lock|unlock) user(?: name)?|delete) '([^']*)'</regex>
   <order>dstuser</order>
 </decoder>
 

@@ -19,6 +19,17 @@
   <prematch type="pcre2">^(?:[\w.-]+ )?(?:\[ *\d+\.\d+\] )?\[[\w -]{1,48}\] ?(?:DESCR="[^"]*" ?)?IN=\S* OUT=</prematch>
 </decoder>
 
+<!-- ulogd and D-Bus write packets and denials in the form of the kernel. -->
+<decoder name="kernel">
+  <program_name type="pcre2">^(?:ulogd|dbus-daemon)$</program_name>
+  <prematch type="pcre2">IN=\S* OUT=|^apparmor="DENIED" </prematch>
+</decoder>
+
+<!-- A packet without a header, as `journalctl -o cat` shows it. -->
+<decoder name="kernel">
+  <prematch type="pcre2">^[\w :-]{0,48}IN=\S* OUT=\S* (?:MAC|SRC|PHYSIN)=</prematch>
+</decoder>
+
 <!--
   The action is a word in the free prefix of the packet rule. UniFi writes one letter: Accept, Drop or Reject.
 -->
@@ -73,7 +84,7 @@
 
 <decoder name="our-kernel-apparmor">
   <parent>kernel</parent>
-  <regex type="pcre2"> profile="([^"]*)"</regex>
+  <regex type="pcre2"> (?:profile|label)="([^"]*)"</regex>
   <order>profile</order>
 </decoder>
 
@@ -81,6 +92,13 @@
   <parent>kernel</parent>
   <regex type="pcre2"> name="([^"]*)"</regex>
   <order>file</order>
+</decoder>
+
+<decoder name="our-kernel-selinux">
+  <parent>kernel</parent>
+  <prematch type="pcre2">avc:  denied </prematch>
+  <regex type="pcre2">\{ ([\w ]{1,80}) \} for +pid=\d+ comm="([^"]*)"</regex>
+  <order>action, process</order>
 </decoder>
 
 <decoder name="our-kernel-flood">

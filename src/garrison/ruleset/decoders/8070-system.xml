@@ -114,6 +114,17 @@
   <order>tty, dstuser</order>
 </decoder>
 
+<decoder name="our-login-failed">
+  <parent>login</parent>
+  <regex type="pcre2">^FAILED LOGIN \S+ (?:on \S+ )?(?i:from) '?(\d+\.[\d.]+|[0-9a-f]*:[0-9a-f:]+)'? FOR </regex>
+  <order>srcip</order>
+</decoder>
+
 <decoder name="firewalld">
   <program_name type="pcre2">^firewalld$</program_name>
+</decoder>
+
+<!-- Its own file has no program name. -->
+<decoder name="firewalld">
+  <prematch type="pcre2">^(?:[\d-]{10} [\d:]{8} )?ERROR: (?:COMMAND_FAILED|INVALID_(?:ZONE|SERVICE|PORT|RULE)|ZONE_CONFLICT)</prematch>
 </decoder>

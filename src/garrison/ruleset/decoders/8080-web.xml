@@ -10,14 +10,14 @@
 
 <decoder name="web-accesslog">
   <type>web-log</type>
-  <prematch type="pcre2">^(?:[\w.:-]++ )?(?:\d++\.[\d.]++|[0-9a-f]{0,4}:[0-9a-f]{0,4}:[0-9a-f:.]*+|[\w-]++\.[\w.-]++|localhost|unix:)(?:, [\w.:]++)* [^\s:]++ [^\[\]"]{1,256} ?\[\d\d/[A-Z][a-z]{2}/\d{4}:\d\d:\d\d:\d\d [+-]\d{4}\] "</prematch>
+  <prematch type="pcre2">^(?:[\w.:-]++ )?(?:\d++\.[\d.]++|[0-9a-f]{0,4}:[0-9a-f]{0,4}:[0-9a-f:.]*+|[\w-]++\.[\w.-]++|localhost|unix:)(?:, [\w.:]++)* [^\s:]++ [^\[\]"]{1,256} ?\[\d\d[\w/-]{8,9}[:T ]\d\d:\d\d:\d\d[\d .:Z+-]*+\] "</prematch>
 </decoder>
 
 <!-- The same behind a syslog header, with any tag. -->
 <decoder name="web-accesslog">
   <program_name type="pcre2">^</program_name>
   <type>web-log</type>
-  <prematch type="pcre2">^(?:[\w.:-]++ )?(?:\d++\.[\d.]++|[0-9a-f]{0,4}:[0-9a-f]{0,4}:[0-9a-f:.]*+|[\w-]++\.[\w.-]++|localhost|unix:)(?:, [\w.:]++)* [^\s:]++ [^\[\]"]{1,256} ?\[\d\d/[A-Z][a-z]{2}/\d{4}:\d\d:\d\d:\d\d [+-]\d{4}\] "</prematch>
+  <prematch type="pcre2">^(?:[\w.:-]++ )?(?:\d++\.[\d.]++|[0-9a-f]{0,4}:[0-9a-f]{0,4}:[0-9a-f:.]*+|[\w-]++\.[\w.-]++|localhost|unix:)(?:, [\w.:]++)* [^\s:]++ [^\[\]"]{1,256} ?\[\d\d[\w/-]{8,9}[:T ]\d\d:\d\d:\d\d[\d .:Z+-]*+\] "</prematch>
 </decoder>
 
 <!-- HAProxy with `option httplog`. -->
@@ -43,13 +43,13 @@
 -->
 <decoder name="web-accesslog">
   <type>web-log</type>
-  <prematch type="pcre2">^ ?\{(?=.*"(?:status|status_code|response_code|DownstreamStatus)" ?: ?"?\d)(?=.*"(?:request|request_uri|uri|url|path|RequestPath)" ?: ?")[^{]*?(?:"request":\{)?"(?:remote_addr|remote_ip|remoteIP|remote_host|client_ip|clientip|client|ClientHost)" ?:</prematch>
+  <prematch type="pcre2">^ ?\{(?=.*"(?:status|status_code|statusCode|response_status|response_code|DownstreamStatus)" ?: ?"?\d)(?=.*"(?:request|request_uri|requestUri|uri|url|path|RequestPath)" ?: ?")[^{]*?(?:"request":\{)?"(?:remote_addr|remote_ip|remoteAddr|client_addr|client_address|clientIP|ip|remoteIP|remote_host|client_ip|clientip|client|ClientHost)" ?:</prematch>
 </decoder>
 
 <decoder name="web-accesslog">
   <program_name type="pcre2">^</program_name>
   <type>web-log</type>
-  <prematch type="pcre2">^ ?\{(?=.*"(?:status|status_code|response_code|DownstreamStatus)" ?: ?"?\d)(?=.*"(?:request|request_uri|uri|url|path|RequestPath)" ?: ?")[^{]*?(?:"request":\{)?"(?:remote_addr|remote_ip|remoteIP|remote_host|client_ip|clientip|client|ClientHost)" ?:</prematch>
+  <prematch type="pcre2">^ ?\{(?=.*"(?:status|status_code|statusCode|response_status|response_code|DownstreamStatus)" ?: ?"?\d)(?=.*"(?:request|request_uri|requestUri|uri|url|path|RequestPath)" ?: ?")[^{]*?(?:"request":\{)?"(?:remote_addr|remote_ip|remoteAddr|client_addr|client_address|clientIP|ip|remoteIP|remote_host|client_ip|clientip|client|ClientHost)" ?:</prematch>
 </decoder>
 
 <decoder name="our-web-accesslog-json">
@@ -101,6 +101,12 @@
   <order>referrer, user_agent</order>
 </decoder>
 
+<decoder name="our-web-accesslog-request">
+  <parent>web-accesslog</parent>
+  <regex type="pcre2">^[^\["]*? - (\w[^\s\["]*) \[</regex>
+  <order>srcuser</order>
+</decoder>
+
 <!-- Invalid requests: a TLS handshake on the plain port, the bytes of a scanner, or an empty request. -->
 <decoder name="our-web-accesslog-other">
   <parent>web-accesslog</parent>
@@ -124,7 +130,7 @@
 <decoder name="apache-errorlog">
   <program_name type="pcre2">^</program_name>
   <type>web-log</type>
-  <prematch type="pcre2">^(?:\[[A-Z][a-z]{2} [\w :.]{20,28}\] )?\[[a-z0-9_]*:[a-z]+\d?\] \[pid </prematch>
+  <prematch type="pcre2">^(?:\[[A-Z][a-z]{2} [\w :.]{20,28}\] )?\[(?:[a-z0-9_]*:[a-z]+\d?\] \[pid|[\w:]+\] \[client) </prematch>
 </decoder>
 
 <decoder name="our-apache-errorlog-line">
@@ -195,9 +201,9 @@
   <program_name type="pcre2">^haproxy$</program_name>
 </decoder>
 
-<!-- Connection errors in the format `raw`, as containers write them. -->
+<!-- TCP sessions and connection errors in the format `raw`, as containers write them. -->
 <decoder name="haproxy">
-  <prematch type="pcre2">^[0-9a-fA-F.:]+ \[\d\d/\w+/[\d:.]+\] [^\s/]+/\S+: </prematch>
+  <prematch type="pcre2">^[0-9a-fA-F.:]+ \[\d\d/\w+/[\d:.]+\] (?:[^\s/]+/\S+:|\S+ \S+ -?\d+/-?\d+/\+?\d+) </prematch>
 </decoder>
 
 <decoder name="our-haproxy-fields">

@@ -3,12 +3,12 @@
 
 <!-- Samba's audit of logins in JSON. -->
 <decoder name="samba">
-  <prematch type="pcre2">^\s*\{"timestamp": ?"[^"]*", ?"type": ?"Authentication"</prematch>
+  <prematch type="pcre2">^\s*\{"timestamp": ?"[^"]*", ?"type": ?"(?:Authentication|Authorization|groupChange|passwordChange)"</prematch>
 </decoder>
 
 <decoder name="samba">
   <program_name type="pcre2">^</program_name>
-  <prematch type="pcre2">^\s*\{"timestamp": ?"[^"]*", ?"type": ?"Authentication"</prematch>
+  <prematch type="pcre2">^\s*\{"timestamp": ?"[^"]*", ?"type": ?"(?:Authentication|Authorization|groupChange|passwordChange)"</prematch>
 </decoder>
 
 <decoder name="our-samba-json">
@@ -39,4 +39,11 @@
   <program_name type="pcre2">^</program_name>
   <prematch type="pcre2">^\s*\{\s*"</prematch>
   <plugin_decoder>JSON_Decoder</plugin_decoder>
+</decoder>
+
+<!-- JSON behind the marker that rsyslog and syslog-ng use. -->
+<decoder name="json">
+  <program_name type="pcre2">^</program_name>
+  <prematch type="pcre2">^ ?@cee: ?</prematch>
+  <plugin_decoder offset="after_prematch">JSON_Decoder</plugin_decoder>
 </decoder>

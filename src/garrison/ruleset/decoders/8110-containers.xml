@@ -8,8 +8,13 @@
 <!-- Test lines: written for Docker 28 and containerd 2. -->
 
 <decoder name="container-engine">
-  <program_name type="pcre2">^(?:dockerd|docker|containerd)$</program_name>
+  <program_name type="pcre2">^(?:dockerd|docker|containerd|docker\.dockerd|dockerd-rootless\.sh|crio)$</program_name>
   <prematch type="pcre2">^time="[^"]*" level=</prematch>
+</decoder>
+
+<!-- Their own files. Nine digits after the second tell them from most other logs in this style. -->
+<decoder name="container-engine">
+  <prematch type="pcre2">^time="[\dT:-]{19}\.\d{9}[^"]*" level=</prematch>
 </decoder>
 
 <decoder name="our-container-engine-fields">

@@ -32,6 +32,13 @@
   <order>srcip, method, dstuser</order>
 </decoder>
 
+<decoder name="our-postfix-address">
+  <parent>postfix</parent>
+  <prematch type="pcre2">^warning: hostname |^[A-Z ]+ \[</prematch>
+  <regex type="pcre2">^(?:warning: hostname \S+ does not resolve to address |[A-Z ]+ \[)(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
+  <order>srcip</order>
+</decoder>
+
 <decoder name="our-postfix-client">
   <parent>postfix</parent>
   <prematch type="pcre2">^[^\[]{0,128} (?:from|for) [^\s\[]*\[</prematch>
@@ -58,6 +65,13 @@
   <prematch type="pcre2">^auth(?:-worker)?[(:]|^(?:Info|Error): (?:conn unix:|[\w-]+\()</prematch>
   <regex type="pcre2">\(([^\s,()]{1,256}),(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])[,)]</regex>
   <order>dstuser, srcip</order>
+</decoder>
+
+<decoder name="our-dovecot-session">
+  <parent>dovecot</parent>
+  <prematch type="pcre2">^(?:imap|pop3|managesieve)\(</prematch>
+  <regex type="pcre2">^\w+\(([^)]+)\)</regex>
+  <order>dstuser</order>
 </decoder>
 
 <!-- A user name may contain ", rip=", so the last address counts. -->

@@ -37,6 +37,13 @@
   <order>url</order>
 </decoder>
 
+<decoder name="our-named-server">
+  <parent>named</parent>
+  <prematch type="pcre2"> resolving '|transfer of '</prematch>
+  <regex type="pcre2">(?:' from|[')]:) (?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])#(\d+)</regex>
+  <order>srcip, srcport</order>
+</decoder>
+
 <decoder name="unbound">
   <program_name type="pcre2">^unbound$</program_name>
 </decoder>
@@ -110,4 +117,11 @@
   <parent>fail2ban</parent>
   <regex type="pcre2">\[([\w.-]+)\] ((?:Restore |Increase )?Ban|Unban|Found|Ignore) (?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
   <order>jail, action, srcip</order>
+</decoder>
+
+<!-- The DHCP server of pfSense and OPNsense. Its lines raise no alert, but tell which device had an address. -->
+<decoder name="dhcpd">
+  <program_name type="pcre2">^dhcpd$</program_name>
+  <regex type="pcre2">^(?:DHCP[A-Z]+ (?:on|for|of)|Reply NA: address|\w+ message from) (?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])(?: (?:\(\S+\) )?(?:to|from) ([0-9a-f:]{17}))?</regex>
+  <order>srcip, mac</order>
 </decoder>

@@ -21,11 +21,23 @@
   <prematch type="pcre2">^\d{4}-[\d :.-]+ [\w+-]+,(?:"((?:[^"]|"")*+)")?,(?:"(?:[^"]|"")*+")?,\d+,(?:"(?:([0-9a-fA-F.:]*[0-9a-fA-F]):\d+|[^"]*)")?,[0-9a-f]+\.[0-9a-f]+,</prematch>
 </decoder>
 
+<!-- Containers and units give the lines of a database any tag. -->
+<decoder name="postgresql">
+  <program_name type="pcre2">^</program_name>
+  <prematch type="pcre2">^\d{4}-\d\d-\d\d [\d:.]+ [A-Z0-9+-]{1,6} \[\d+\] (?:\S+ )?(?:LOG|ERROR|FATAL|PANIC):  </prematch>
+</decoder>
+
 <decoder name="our-postgresql-csv">
   <parent>postgresql</parent>
   <prematch type="pcre2">^\S+ \S+ [\w+-]+,</prematch>
   <regex type="pcre2">^\d{4}-[\d :.-]+ [\w+-]+,(?:"((?:[^"]|"")*+)")?,(?:"(?:[^"]|"")*+")?,\d+,(?:"(?:(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]):\d+|[^"]*)")?,[0-9a-f]+\.[0-9a-f]+,(?:[^,]*,){5}([A-Z]+),\w+,"((?:[^"]++|"")*+)"</regex>
   <order>dstuser, srcip, severity, message</order>
+</decoder>
+
+<decoder name="our-postgresql-line">
+  <parent>postgresql</parent>
+  <regex type="pcre2">^[^@]{0,64}?\] ([\w.-]+)@\S+ (?:LOG|ERROR):  </regex>
+  <order>srcuser</order>
 </decoder>
 
 <!--
@@ -34,7 +46,7 @@
 -->
 <decoder name="our-postgresql-line">
   <parent>postgresql</parent>
-  <regex type="pcre2">^.{0,300}?\b(LOG|ERROR|FATAL|PANIC|WARNING|DETAIL|HINT|STATEMENT|NOTICE|INFO):  (?:[0-9A-Z]{5}: )?(.*)</regex>
+  <regex type="pcre2">^.{0,300}?\b(LOG|ERROR|FATAL|PANIC|WARNING|DETAIL|HINT|STATEMENT|NOTICE|INFO):  (?:[0-9A-Z]{2}[0-9P][0-9A-Z]{2}: )?(.*)</regex>
   <order>severity, message</order>
 </decoder>
 
@@ -52,8 +64,14 @@
 
 <decoder name="our-postgresql-line">
   <parent>postgresql</parent>
-  <regex type="pcre2">FATAL:  (?:no pg_hba\.conf entry for|pg_hba\.conf rejects connection for) host "(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])", user "([^"]{0,64})"</regex>
+  <regex type="pcre2">FATAL:  (?:no pg_hba\.conf entry for(?: replication connection from)?|pg_hba\.conf rejects (?:replication )?connection for) host "(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])", user "([^"]{0,64})"</regex>
   <order>srcip, dstuser</order>
+</decoder>
+
+<decoder name="our-postgresql-line">
+  <parent>postgresql</parent>
+  <regex type="pcre2">^(?>.*?:  )connection received: host=(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]) port=(\d+)</regex>
+  <order>srcip, srcport</order>
 </decoder>
 
 <decoder name="mysql">
@@ -71,7 +89,7 @@
 </decoder>
 
 <decoder name="mysql">
-  <program_name type="pcre2">^(?:mysqld|mariadbd|mysqld_safe)$</program_name>
+  <program_name type="pcre2">^(?:mysqld|mariadbd|mysqld_safe|mysql-server_auditing)$</program_name>
 </decoder>
 
 <!-- Connections in the log of the audit plugin. -->
@@ -80,8 +98,13 @@
 </decoder>
 
 <decoder name="mysql">
-  <program_name type="pcre2">^mysql-server_auditing$</program_name>
-  <prematch type="pcre2">^ ?(?:\d{8} [\d:]{8},)?[\w.-]+,(.{0,128}),([\w.:-]+),\d+,\d+,(FAILED_CONNECT|CONNECT|DISCONNECT),[^,]*,[^,]*,(\d+)\s*$</prematch>
+  <program_name type="pcre2">^</program_name>
+  <prematch type="pcre2">^\d{4}-\d\d-\d\d[T ][\d ]\d:[\d:.]+Z? +\d+ \[(?:Note|Warning|ERROR|System)\] </prematch>
+</decoder>
+
+<!-- Statements in the log of the audit plugin. -->
+<decoder name="mysql">
+  <prematch type="pcre2">^\d{8} [\d:]{8},(?:[^,]*,){5}QUERY</prematch>
 </decoder>
 
 <decoder name="our-mysql-line">
@@ -104,6 +127,12 @@
 
 <decoder name="our-mysql-line">
   <parent>mysql</parent>
-  <regex type="pcre2">Aborted connection \d+ to db: .* host: '(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])'</regex>
+  <regex type="pcre2">(?:Aborted connection \d+ to db: .* host:|^[^']*\] IP address) '(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])'</regex>
   <order>srcip</order>
+</decoder>
+
+<decoder name="our-mysql-line">
+  <parent>mysql</parent>
+  <regex type="pcre2">^ ?(?:\d{8} [\d:]{8},)?[\w.-]+,([^,]*),(?:::ffff:)?([\w.:-]+),\d+,\d+,(QUERY)\w*,[^,]*,'(.*)',</regex>
+  <order>srcuser, srcip, action, statement</order>
 </decoder>

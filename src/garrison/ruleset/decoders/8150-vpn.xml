@@ -21,6 +21,12 @@
   <order>dstuser</order>
 </decoder>
 
+<decoder name="our-openvpn-peer">
+  <parent>openvpn</parent>
+  <regex type="pcre2">^user '(.*)' (?:could not )?authenticate</regex>
+  <order>dstuser</order>
+</decoder>
+
 <decoder name="charon">
   <program_name type="pcre2">^(?:charon(?:-systemd|-custom)?|ipsec)$</program_name>
 </decoder>

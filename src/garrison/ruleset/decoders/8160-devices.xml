@@ -1,6 +1,6 @@
 <!-- Firewalls, routers and hypervisors. Most formats have two roots, because a relay may add a program name. -->
 <!--
-  Test lines: written for FortiOS 7, PAN-OS 10 and 11, Check Point R81, ASA 9, FTD 7, RouterOS 7, pfSense 2.8,
+  Test lines: written for FortiOS 7, PAN-OS 10 and 11, Check Point R81, ASA 9, FTD 7, IOS XE 17, Proxmox VE 8, RouterOS 7, pfSense 2.8,
   OPNsense 25, UniFi Network 9, vSphere 8 and Suricata 7. No real device was available.
 -->
 
@@ -31,6 +31,20 @@
   <parent>cef</parent>
   <regex type="pcre2">^[^|]*\|Palo Alto Networks\|(?>.{0,400}?[|=]SYSTEM\|)(?>.*?msg=)"?(?:failed authentication|authenticated) for user '([^']*)'.*From: ([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
   <order>dstuser, srcip</order>
+</decoder>
+
+<!-- FortiGate may name the address of an administrator only in `sproc`. -->
+<decoder name="our-cef-fields">
+  <parent>cef</parent>
+  <regex type="pcre2">^CEF: ?\d\|Fortinet\|(?!.*[ |]src=).*?[ |]sproc=(?:\w+\()?(\d+\.[\d.]+)</regex>
+  <order>srcip</order>
+</decoder>
+
+<!-- UniFi OS names it at the end of its message. -->
+<decoder name="our-cef-fields">
+  <parent>cef</parent>
+  <regex type="pcre2">^CEF:0\|Ubiquiti\|(?!.*[ |]src=).*(?:Source IP:|logged in from) (\d+\.[\d.]+\d)\.?\s*$</regex>
+  <order>srcip</order>
 </decoder>
 
 <!-- FortiGate:  date=2026-11-25 time=10:00:00 devname="gate" logid="0100032002" type="event" ... -->
@@ -67,7 +81,7 @@
 
 <decoder name="our-panos-session">
   <parent>panos</parent>
-  <prematch type="pcre2">^(?:[^,]*,){3}(?:TRAFFIC|THREAT|DECRYPTION),</prematch>
+  <prematch type="pcre2">^(?:[^,]*,){3}(?:TRAFFIC|THREAT|DECRYPTION|SCTP|GTP|START|END),</prematch>
   <regex type="pcre2">^(?:[^,]*,){3}([^,]*),([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){2}([^,]*),([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){2}([^,]*),([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){11}([^,]*),([^,]*),(?:(?:"(?:[^"]|"")*+"|[^,]*+),){3}([^,]*),([^,]*)</regex>
   <order>type, subtype, srcip, dstip, rule, srcuser, srcport, dstport, protocol, action</order>
 </decoder>
@@ -93,7 +107,7 @@
 
 <decoder name="our-panos-system">
   <parent>panos</parent>
-  <regex type="pcre2">^.*(?:[Ff]rom: |logged in via \w+ from )([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
+  <regex type="pcre2">^.*(?:[Ff]rom: |logged (?:in|out) via \w+ from |When authenticating user \S+ from '?)([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
   <order>srcip</order>
 </decoder>
 
@@ -109,6 +123,20 @@
   <prematch type="pcre2">^(?:[^,]*,){3}(?:USERID|AUTH|AUTHENTICATION),</prematch>
   <regex type="pcre2">^(?:[^,]*,){3}([^,]*),(?:[^,]*,){4}([0-9a-fA-F.:]*[0-9a-fA-F]),([^,]*)</regex>
   <order>type, srcip, dstuser</order>
+</decoder>
+
+<decoder name="our-panos-host">
+  <parent>panos</parent>
+  <prematch type="pcre2">^(?:[^,]*,){3}HIP-?MATCH,</prematch>
+  <regex type="pcre2">^(?:[^,]*,){3}([^,]*),(?:[^,]*,){3}([^,]*),(?:[^,]*,){3}(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]),</regex>
+  <order>type, srcuser, srcip</order>
+</decoder>
+
+<decoder name="our-panos-correlation">
+  <parent>panos</parent>
+  <prematch type="pcre2">^(?:[^,]*,){3}CORRELATION,</prematch>
+  <regex type="pcre2">^(?:[^,]*,){3}([^,]*),(?:[^,]*,){3}(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]),([^,]*),[^,]*,([^,]*),([^,]*),(?:[^,]*,){7}([^,]*)</regex>
+  <order>type, srcip, srcuser, subtype, severity, signature</order>
 </decoder>
 
 <decoder name="our-panos-vpn">
@@ -128,7 +156,7 @@
 
 <!-- Relays rewrite the header in many ways, so the first fields identify the product too. -->
 <decoder name="checkpoint">
-  <prematch type="pcre2">^[^\["]{0,128}\[(?:\w+@2620 )?(?:\w+[:=]"[^"]*";? ){0,16}?loguid[:=]"\{0x</prematch>
+  <prematch type="pcre2">^[^\["]{0,128}\[(?:\w+@2620 )?(?:\w+[:=]"[^"]*";? ){0,16}?loguid[:=]"\{0x|^[^\["]{0,128}\[Fields@1\.3\.6\.1\.4\.1\.2620 </prematch>
   <plugin_decoder>KeyValue_Decoder</plugin_decoder>
 </decoder>
 
@@ -139,18 +167,18 @@
 
 <!-- Cisco ASA and FTD:  %ASA-4-106023: Deny tcp src outside:203.0.113.9/4001 dst inside:192.0.2.1/22 ... -->
 <decoder name="cisco-firewall">
-  <prematch type="pcre2">^%(?:ASA|FTD|NGIPS)-(?:[a-z]+-)?\d-\d{6}</prematch>
+  <prematch type="pcre2">^(?:[\w :.*+/\[\]-]{0,120}: ?)?%(?:ASA|FTD|NGIPS)-(?:[a-z]*-)?\d-\d{6}</prematch>
 </decoder>
 
 <decoder name="cisco-firewall">
   <program_name type="pcre2">^</program_name>
-  <prematch type="pcre2">^%(?:ASA|FTD|NGIPS)-(?:[a-z]+-)?\d-\d{6}</prematch>
+  <prematch type="pcre2">^(?:[\w :.*+/\[\]-]{0,120}: ?)?%(?:ASA|FTD|NGIPS)-(?:[a-z]*-)?\d-\d{6}</prematch>
 </decoder>
 
 <decoder name="our-cisco-firewall-event">
   <parent>cisco-firewall</parent>
-  <prematch type="pcre2">^\S+-4300\d\d</prematch>
-  <regex type="pcre2">^%\w+-(?:[a-z]+-)?(\d)-(\d{6}):? *(.{0,200})</regex>
+  <prematch type="pcre2">^[^%]*%\S+-4300\d\d</prematch>
+  <regex type="pcre2">^[^%]*%\w+-(?:[a-z]*-)?(\d)-(\d{6}):? *(.{0,200})</regex>
   <order>severity, id, message</order>
 </decoder>
 
@@ -174,19 +202,19 @@
 
 <decoder name="our-cisco-firewall-line">
   <parent>cisco-firewall</parent>
-  <regex type="pcre2">^%\w+-(?:[a-z]+-)?(\d)-(\d{6}):? *(.{0,200})</regex>
+  <regex type="pcre2">^[^%]*%\w+-(?:[a-z]*-)?(\d)-(\d{6}):? *(.{0,200})</regex>
   <order>severity, id, message</order>
 </decoder>
 
 <decoder name="our-cisco-firewall-line">
   <parent>cisco-firewall</parent>
-  <regex type="pcre2">(?:\b(?:src|from|for|client|IP|faddr|address:|packet:)|denied \w+|permitted \w+) (?:= |\x3c)?(?:[\w-]+[:/])??(\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}:[0-9a-f]{0,4}:[0-9a-f:]+)(?:[/(](\d+))?</regex>
+  <regex type="pcre2">(?:\b(?:src|from|for|client|IP|faddr|address:|packet:|SRC|from laddr|between|local-host|configuration:|Host|added:) |(?:denied|permitted) \w+ (?:for user \S+ )?|Peer\[|-304001: (?:\S+@)?|Remote:)(?:= |[\x3c(])?(?:[A-Za-z][\w.-]*[:/]|[\w-]+[:/])??(\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}:[0-9a-f]{0,4}:[0-9a-f:]+)(?:[/(](\d+))?</regex>
   <order>srcip, srcport</order>
 </decoder>
 
 <decoder name="our-cisco-firewall-line">
   <parent>cisco-firewall</parent>
-  <regex type="pcre2">(?: dst| to| ->) (?:[\w-]+[:/])??(\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}:[0-9a-f]{0,4}:[0-9a-f:]+)(?:[/(](\w+))?</regex>
+  <regex type="pcre2">(?: dst| to| ->) (?:[A-Za-z][\w.-]*[:/]|[\w-]+[:/])??(\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}:[0-9a-f]{0,4}:[0-9a-f:]+)(?:[/(](\w+))?</regex>
   <order>dstip, dstport</order>
 </decoder>
 
@@ -198,20 +226,60 @@
 
 <decoder name="our-cisco-firewall-line">
   <parent>cisco-firewall</parent>
-  <regex type="pcre2">\b(?:[Uu]ser(?:name)? (?:= |['"\x3c])|Uname: )([^\s'",>]+)</regex>
+  <regex type="pcre2">\b(?:[Uu]ser(?:name)? (?:= |['"\x3c])|Uname: |Group \S+ User \x3c?)([^\s'",>]+)</regex>
   <order>dstuser</order>
+</decoder>
+
+<!-- Cisco IOS. Counters, a name and a time may precede %SEC_LOGIN-4-LOGIN_FAILED: ... -->
+<decoder name="cisco-ios">
+  <prematch type="pcre2">^(?:[\w :.*+/\[\]-]{0,120}: ?)?%[A-Z][\w-]{1,40}-\d-[A-Z]\w+ ?: </prematch>
+</decoder>
+
+<decoder name="cisco-ios">
+  <program_name type="pcre2">^</program_name>
+  <prematch type="pcre2">^(?:[\w :.*+/\[\]-]{0,120}: ?)?%[A-Z][\w-]{1,40}-\d-[A-Z]\w+ ?: </prematch>
+</decoder>
+
+<decoder name="our-cisco-ios-fields">
+  <parent>cisco-ios</parent>
+  <regex type="pcre2">^[^%]*%([\w-]+?)-(\d)-(\w+) ?: (.{0,200})</regex>
+  <order>facility, severity, id, message</order>
+</decoder>
+
+<decoder name="our-cisco-ios-fields">
+  <parent>cisco-ios</parent>
+  <regex type="pcre2">^.*(?:\[Source: | from (?:host )?|vty\d+ \(|tty session \d+\(|[Ii]nitiator \()(\d+\.\d+\.\d+\.\d+|[0-9A-Fa-f]{1,4}:[0-9A-Fa-f]{0,4}:[0-9A-Fa-f:]+)</regex>
+  <order>srcip</order>
+</decoder>
+
+<decoder name="our-cisco-ios-fields">
+  <parent>cisco-ios</parent>
+  <regex type="pcre2">(?:\[user: |User:|User '?|username: )([^\s\]']+)</regex>
+  <order>dstuser</order>
+</decoder>
+
+<decoder name="our-cisco-ios-fields">
+  <parent>cisco-ios</parent>
+  <regex type="pcre2"> (?:by|as) (\S+) on (?:vty|con)</regex>
+  <order>srcuser</order>
+</decoder>
+
+<decoder name="our-cisco-ios-fields">
+  <parent>cisco-ios</parent>
+  <regex type="pcre2">^[^%]*%[\w-]+ACCESSLOG\w*: .{0,80}?list \S+ (denied|permitted) (?:(\w+) )?(\d+\.\d+\.\d+\.\d+|[0-9A-Fa-f]{1,4}:[0-9A-Fa-f]{0,4}:[0-9A-Fa-f:]+)(?:\((\d+)\))?(?:[^>]*> (\d+\.\d+\.\d+\.\d+|[0-9A-Fa-f]{1,4}:[0-9A-Fa-f]{0,4}:[0-9A-Fa-f:]+)(?:\((\d+)\))?)?</regex>
+  <order>action, protocol, srcip, srcport, dstip, dstport</order>
 </decoder>
 
 <!--
   MikroTik RouterOS, with or without topics:  system,error,critical login failure for user ana from ... via ssh
 -->
 <decoder name="mikrotik">
-  <prematch type="pcre2">^(?:[a-z0-9-]+,(?:[a-z0-9-]+,)*(?:info|warning|error|critical|account)\b|login failure for user .* via [\w-]+\s*$|user \S+ logged (?:in|out) from \S+ via |(?:[\w !:-]{1,64}: )?in:\S.{0,64} out:)</prematch>
+  <prematch type="pcre2">^(?:[\w .-]{1,80} by [\w./-]*(?:winbox|ssh|web|api|tcp-msg)[\w./()-]*:[\w.-]+@|(?:[\d-]{10} [\d:]{8} )?[a-z0-9-]+,(?:[a-z0-9-]+,)*(?:info|warning|error|critical|account)\b|denied winbox/dude connect from |login failure for user .* via [\w-]+\s*$|user \S+ logged (?:in|out) from \S+ via |(?:[\w !:-]{1,64}: )?in:\S.{0,64} out:)</prematch>
 </decoder>
 
 <decoder name="mikrotik">
   <program_name type="pcre2">^</program_name>
-  <prematch type="pcre2">^(?:[a-z0-9-]+,(?:[a-z0-9-]+,)*(?:info|warning|error|critical|account)\b|login failure for user .* via [\w-]+\s*$|user \S+ logged (?:in|out) from \S+ via |(?:[\w !:-]{1,64}: )?in:\S.{0,64} out:)</prematch>
+  <prematch type="pcre2">^(?:[\w .-]{1,80} by [\w./-]*(?:winbox|ssh|web|api|tcp-msg)[\w./()-]*:[\w.-]+@|(?:[\d-]{10} [\d:]{8} )?[a-z0-9-]+,(?:[a-z0-9-]+,)*(?:info|warning|error|critical|account)\b|denied winbox/dude connect from |login failure for user .* via [\w-]+\s*$|user \S+ logged (?:in|out) from \S+ via |(?:[\w !:-]{1,64}: )?in:\S.{0,64} out:)</prematch>
 </decoder>
 
 <decoder name="our-mikrotik-packet">
@@ -231,6 +299,24 @@
   <parent>mikrotik</parent>
   <regex type="pcre2"> (?:added|changed|removed|moved) by (?:\S*?:)?([\w.-]+)(?:@([0-9a-fA-F.:]*[0-9a-fA-F])|\s|$)</regex>
   <order>srcuser, srcip</order>
+</decoder>
+
+<decoder name="our-mikrotik-line">
+  <parent>mikrotik</parent>
+  <regex type="pcre2">^\S+ \x3c(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])>: user (.*) authentication failed</regex>
+  <order>srcip, dstuser</order>
+</decoder>
+
+<decoder name="our-mikrotik-line">
+  <parent>mikrotik</parent>
+  <regex type="pcre2">(?:denied winbox/dude connect| logged in, \S+) from (?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])\s*$</regex>
+  <order>srcip</order>
+</decoder>
+
+<decoder name="our-mikrotik-line">
+  <parent>mikrotik</parent>
+  <regex type="pcre2">^\S+ (\S+) logged in, </regex>
+  <order>dstuser</order>
 </decoder>
 
 <!-- pfSense and OPNsense. The packet rules of 8150-kernel.xml judge filterlog. -->
@@ -294,9 +380,14 @@
   <program_name type="pcre2">(?i)^(?:hostd|vpxd(?:-main)?|vpxa|vobd|shell|esxshell|dcui|websso|(?-i:SSH))$</program_name>
 </decoder>
 
+<!-- The audit file of vCenter's single sign-on. -->
+<decoder name="vsphere">
+  <prematch type="pcre2">"type":"com\.vmware\.sso\.</prematch>
+</decoder>
+
 <decoder name="our-vsphere-fields">
   <parent>vsphere</parent>
-  <regex type="pcre2">^.{0,600}?(?|password for user (.{1,256}) from ([0-9a-fA-F.:]*[0-9a-fA-F])|(?:Cannot login(?: user)?|[ \["]User) (\S{1,256})@([0-9a-fA-F.:]*[0-9a-fA-F])(?:[\]:\s]|$)|(?:Failed|Successful) login (\S+) from ([0-9a-fA-F.:]*[0-9a-fA-F])|SSH (?:login has failed|session was opened) for .(\S+)@([0-9a-fA-F.:]*[0-9a-fA-F])|user account .([^\s\x27]+). has been locked)</regex>
+  <regex type="pcre2">^.{0,600}?(?|password for user (.{1,256}) from ([0-9a-fA-F.:]*[0-9a-fA-F])|(?:Cannot login(?: user)?|[ \["]User) (\S{1,256})@([0-9a-fA-F.:]*[0-9a-fA-F])(?:[\]:\s]|$)|(?:Failed|Successful) login (\S+) from ([0-9a-fA-F.:]*[0-9a-fA-F])|SSH (?:login has failed|session was opened) for .(\S+)@([0-9a-fA-F.:]*[0-9a-fA-F])|Authentication of user (\S+) |user account .([^\s\x27]+). has been locked)</regex>
   <order>dstuser, srcip</order>
 </decoder>
 
@@ -312,11 +403,35 @@
   <order>srcuser, command</order>
 </decoder>
 
-<!-- Zeek's notice.log in its default format, with tabs. Its other logs must be JSON. -->
+<!-- Proxmox VE, Backup Server and Mail Gateway. -->
+<decoder name="proxmox">
+  <program_name type="pcre2">^(?:pvedaemon|pmgdaemon|proxmox-backup-(?:api|proxy))$</program_name>
+</decoder>
+
+<decoder name="our-proxmox-fields">
+  <parent>proxmox</parent>
+  <regex type="pcre2">^authentication failure; rhost=\[?(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])\S* user=(\S*)</regex>
+  <order>srcip, dstuser</order>
+</decoder>
+
+<decoder name="our-proxmox-fields">
+  <parent>proxmox</parent>
+  <regex type="pcre2">^(?:\S+ )?successful (?:openid )?auth for user '([^']*)'</regex>
+  <order>dstuser</order>
+</decoder>
+
+<!-- Zeek's notice.log in its default format, with tabs. -->
 <decoder name="zeek-notice">
   <prematch type="pcre2">^\d{10}\.\d{6}\t(?:[^\t]*\t){9}\w+::\w+\t</prematch>
   <regex type="pcre2">^(?:[^\t]*\t){10}([^\t]*)\t([^\t]*)\t[^\t]*\t([^\t]*)\t([^\t]*)</regex>
   <order>note, msg, src, dst</order>
+</decoder>
+
+<!-- Most other logs of Zeek begin with the connection. Only JSON names their further fields. -->
+<decoder name="zeek-connection">
+  <prematch type="pcre2">^\d{10}\.\d{6}\tC\w+\t</prematch>
+  <regex type="pcre2">^\S+\t\S+\t(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])\t(\d+)\t(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])\t(\d+)</regex>
+  <order>srcip, srcport, dstip, dstport</order>
 </decoder>
 
 <!-- The one-line alerts of Suricata and Snort. -->

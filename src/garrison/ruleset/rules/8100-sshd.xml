@@ -11,7 +11,7 @@
 
   <rule id="200101" level="3">
     <if_sid>200100</if_sid>
-    <match>^Accepted </match>
+    <regex type="pcre2">^Accepted \S+ for .* from </regex>
     <description>sshd: $(dstuser) logged in from $(srcip) by $(method).</description>
     <mitre>
       <id>T1078</id>
@@ -33,7 +33,7 @@
 
   <rule id="200103" level="5">
     <if_sid>200100</if_sid>
-    <match>^Failed password for invalid user |^Failed none for invalid user |^Failed publickey for invalid user |^Failed keyboard-interactive/pam for invalid user |^Failed password for illegal user |^Failed keyboard-interactive for invalid user |^Failed keyboard-interactive/pam for illegal user </match>
+    <regex type="pcre2">^Failed \S+ for (?:invalid|illegal) user </regex>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>sshd: login of the unknown user $(srcuser) failed from $(srcip).</description>
     <mitre>
@@ -45,7 +45,7 @@
 
   <rule id="200104" level="5">
     <if_sid>200100</if_sid>
-    <match>^Failed password for |^Failed keyboard-interactive|^Failed hostbased for |^Failed gssapi|^error: PAM: Authentication failure for |^error: PAM: User not known </match>
+    <match>^Failed password for |^Failed keyboard-interactive|^Failed hostbased for |^Failed gssapi|^error: PAM: Authentication failure for |^error: PAM: Authentication error for |^error: PAM: User not known </match>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>sshd: login of $(dstuser) failed from $(srcip).</description>
     <mitre>
@@ -167,7 +167,7 @@
 
   <rule id="200115" level="5">
     <if_sid>200100</if_sid>
-    <match>^Did not receive identification string from |^Bad protocol version identification |kex_exchange_identification: |^banner exchange: |^ssh_dispatch_run_fatal: Connection from </match>
+    <regex type="pcre2">^(?:Did not receive identification string from|Bad protocol version identification|banner exchange:|ssh_dispatch_run_fatal: Connection from) |kex_exchange_identification: |^Disconnecting .*: (?:Change of username or service not allowed|Packet corrupt)</regex>
     <throttle timeframe="3600">srcip</throttle>
     <description>sshd: a client did not follow the SSH protocol.</description>
     <mitre>
@@ -195,7 +195,7 @@
 
   <rule id="200118" level="5">
     <if_sid>200100</if_sid>
-    <match>not allowed because |ROOT LOGIN REFUSED|^refused connect from </match>
+    <match>not allowed because |ROOT LOGIN REFUSED|^refused connect from |^administratively prohibited connection </match>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>sshd: the configuration forbids a login that was tried from $(srcip).</description>
     <mitre>
@@ -366,6 +366,14 @@
     <throttle timeframe="3600">srcip</throttle>
     <description>sshd: the process that served $(srcip) crashed.</description>
     <mitre><id>T1190</id></mitre>
+    <group>service_availability,</group>
+  </rule>
+
+  <rule id="200150" level="7">
+    <if_sid>200100</if_sid>
+    <match>^fatal: Cannot bind any address|^fatal: Missing privilege separation|^PAM adding faulty module</match>
+    <throttle timeframe="3600" />
+    <description>sshd: the server cannot start or cannot load a PAM module.</description>
     <group>service_availability,</group>
   </rule>
 </group>

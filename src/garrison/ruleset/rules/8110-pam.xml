@@ -125,4 +125,12 @@
     <description>run0: the user with id $(uid) ran a command as $(dstuser).</description>
     <mitre><id>T1548</id></mitre>
   </rule>
+
+  <rule id="200230" level="5">
+    <if_sid>200200</if_sid>
+    <regex type="pcre2">^\S+ [Aa]ccess denied for user |^Invalid verification code for </regex>
+    <throttle timeframe="3600">dstuser, srcip?</throttle>
+    <description>PAM: an access rule or a second factor refused $(dstuser).</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
 </group>

@@ -8,7 +8,7 @@
 
   <rule id="200301" level="3">
     <if_sid>200300</if_sid>
-    <regex type="pcre2">^\s*\S+ : +(?:HOST|TTY|CHROOT|PWD)=</regex>
+    <regex type="pcre2">^\s*\S+ : +(?:HOST|TTY|CHROOT|PWD)=|^@cee:\{"sudo":\{"accept"</regex>
     <description>sudo: $(srcuser) ran a command as $(dstuser).</description>
     <mitre>
       <id>T1548.003</id>
@@ -29,7 +29,7 @@
 
   <rule id="200303" level="5">
     <if_sid>200300</if_sid>
-    <regex type="pcre2"> : \d+ incorrect password attempts? ; | : a password is required ; </regex>
+    <regex type="pcre2">^(?:\s*\S+ : |@cee:.{0,80}"reason":")(?:\d+ incorrect password attempt|a password is required)</regex>
     <description>sudo: $(srcuser) gave a wrong password.</description>
     <mitre>
       <id>T1548.003</id>
@@ -40,7 +40,7 @@
 
   <rule id="200304" level="10">
     <if_sid>200303</if_sid>
-    <regex type="pcre2"> : (?:[3-9]|\d\d+) incorrect password attempts ; </regex>
+    <regex type="pcre2">[ "](?:[3-9]|\d\d+) incorrect password attempts</regex>
     <description>sudo: $(srcuser) entered several wrong passwords.</description>
     <mitre>
       <id>T1548.003</id>
@@ -51,7 +51,7 @@
 
   <rule id="200305" level="8">
     <if_sid>200300</if_sid>
-    <match> : user NOT in sudoers ; | : command not allowed ; | : user NOT authorized on host ; </match>
+    <regex type="pcre2">^(?:\s*\S+ : |@cee:.{0,80}"reason":")(?:user NOT |(?:command|user|sorry, you are) not allowed|unknown (?:user|group))</regex>
     <description>sudo: $(srcuser) tried a forbidden command.</description>
     <mitre>
       <id>T1548.003</id>
@@ -234,7 +234,7 @@
 
   <rule id="200431" level="5">
     <if_sid>200400, 200430</if_sid>
-    <regex type="pcre2">^add '[^']*' to group '|^user \S+ added by \S+ to group </regex>
+    <regex type="pcre2">^add '[^']*' to group '|^user \S+ added by \S+ to group |^members of group \S+ set by \S+ to \S</regex>
     <description>$(dstuser) was added to the group $(group).</description>
     <mitre>
       <id>T1098</id>
@@ -255,7 +255,7 @@
 
   <rule id="200433" level="4">
     <if_sid>200430</if_sid>
-    <match>^change user |^changed user |^lock user |^unlock user |^changed password expiry for |removed by </match>
+    <regex type="pcre2">^(?:changed?|lock|unlock) user |^changed password expiry for |removed by |^delete '[^']*' from group </regex>
     <description>The account of $(dstuser) was changed.</description>
     <mitre>
       <id>T1098</id>
@@ -306,5 +306,35 @@
     <match> successfully authenticated as |: Executing command [</match>
     <description>polkit: $(srcuser) got the rights of another user.</description>
     <mitre><id>T1548</id></mitre>
+  </rule>
+</group>
+
+<group name="syslog,doas,">
+  <rule id="200350" level="1" accuracy="0" noalert="1">
+    <decoded_as>doas</decoded_as>
+    <description>doas: all events.</description>
+  </rule>
+
+  <rule id="200351" level="3">
+    <if_sid>200350</if_sid>
+    <regex type="pcre2">^\S+ ran command </regex>
+    <description>doas: $(srcuser) ran a command as $(dstuser).</description>
+    <mitre><id>T1548</id></mitre>
+  </rule>
+
+  <rule id="200352" level="5">
+    <if_sid>200350</if_sid>
+    <match>^failed auth for </match>
+    <description>doas: $(srcuser) gave a wrong password.</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="200353" level="8">
+    <if_sid>200350</if_sid>
+    <match>^command not permitted for </match>
+    <description>doas: $(srcuser) tried a forbidden command.</description>
+    <mitre><id>T1548</id></mitre>
+    <group>access_denied,pci_dss_10.2.4,</group>
   </rule>
 </group>

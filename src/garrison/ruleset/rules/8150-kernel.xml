@@ -226,6 +226,14 @@
     <mitre><id>T1562.001</id></mitre>
     <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
   </rule>
+
+  <rule id="200630" level="5">
+    <if_sid>200600</if_sid>
+    <match>avc:  denied </match>
+    <throttle timeframe="3600">process?, action?</throttle>
+    <description>kernel: SELinux denied $(action) to $(process).</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
 </group>
 
 <group name="firewall,">

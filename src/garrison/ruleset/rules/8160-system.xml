@@ -30,7 +30,7 @@
 
   <rule id="200704" level="6">
     <if_sid>200703</if_sid>
-    <regex type="pcre2">^Stopped .*(?i:auditd|security auditing|apparmor|firewall|ufw|iptables|nftables|selinux|syslog|wazuh|ossec)</regex>
+    <regex type="pcre2">^Stopped .*(?i:auditd|security audit|system logging|apparmor|firewall|ufw|iptables|nftables|selinux|syslog|wazuh|fail2ban|suricata|garrison|ossec)</regex>
     <description>systemd: a service that protects or watches this machine was stopped.</description>
     <mitre>
       <id>T1562.001</id>
@@ -74,6 +74,14 @@
     <description>systemd: the kernel killed a process of $(unit) because memory ran out.</description>
     <group>service_availability,</group>
   </rule>
+
+  <!-- The line of PAM names the user, and only this line names the command. -->
+  <rule id="200750" level="3">
+    <if_sid>200703</if_sid>
+    <match>[run0] </match>
+    <description>run0: a command was started in $(unit).</description>
+    <mitre><id>T1548</id></mitre>
+  </rule>
 </group>
 
 <group name="syslog,systemd-logind,">
@@ -90,7 +98,7 @@
 
   <rule id="200722" level="4">
     <if_sid>200720</if_sid>
-    <match>System is powering down|System is rebooting|Power key pressed</match>
+    <match>System is powering down|System is rebooting|Power key pressed|^The system will </match>
     <description>systemd-logind: the machine shuts down or reboots.</description>
     <mitre>
       <id>T1529</id>
@@ -165,7 +173,7 @@
 
   <rule id="200731" level="5">
     <if_sid>200730</if_sid>
-    <action type="pcre2">^REPLACE$</action>
+    <action type="pcre2">^(?:REPLACE|DELETE)$</action>
     <description>cron: $(dstuser) changed a crontab.</description>
     <mitre>
       <id>T1053.003</id>
@@ -303,7 +311,7 @@
 
   <rule id="200741" level="5">
     <if_sid>200740</if_sid>
-    <match>^ERROR: </match>
+    <match>ERROR: </match>
     <throttle timeframe="3600" />
     <description>firewalld: a rule or a configuration could not be applied.</description>
     <group>service_availability,</group>

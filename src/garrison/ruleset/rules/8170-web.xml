@@ -7,9 +7,9 @@
   <rule id="201000" level="1" accuracy="0" noalert="1">
     <category>web-log</category>
     <decoded_as>web-accesslog</decoded_as>
-    <alias name="srcip">remote_addr, remote_ip, remoteIP, remote_host, client_ip, clientip, client, ClientHost, request.remote_ip</alias>
-    <alias name="url">request_uri, uri, path, request, RequestPath, request.uri</alias>
-    <alias name="id">status, status_code, response_code, DownstreamStatus</alias>
+    <alias name="srcip">remote_addr, remote_ip, remoteIP, remote_host, client_ip, clientip, client, ClientHost, remoteAddr, client_addr, client_address, clientIP, ip, request.remote_ip</alias>
+    <alias name="url">request_uri, requestUri, uri, path, request, RequestPath, request.uri</alias>
+    <alias name="id">status, status_code, statusCode, response_status, response_code, DownstreamStatus</alias>
     <alias name="protocol">request_method, method, RequestMethod, request.method</alias>
     <alias name="user_agent">http_user_agent, userAgent, agent</alias>
     <description>Web access: all requests.</description>
@@ -17,7 +17,7 @@
 
   <rule id="201001" level="7">
     <if_sid>201000</if_sid>
-    <url type="pcre2">(?i)(?:\.|%2e|%252e){2}(?:/|\\|%2f|%5c|%252f|%255c)+(?:\.|%2e|%252e){2}|/etc/(?:passwd|shadow|hosts)\b|(?:win|boot|system)\.ini\b|/proc/self/</url>
+    <url type="pcre2">(?i)(?:\.|%2e|%252e){2}(?:/|\\|%2f|%5c|%252f|%255c)+(?:\.|%2e|%252e){2}|/etc/(?:passwd|shadow|hosts)\b|(?:win|boot|system)\.ini\b|/proc/self/|%2fetc%2f(?:passwd|shadow)|169\.254\.169\.254(?:/|%2f)|metadata\.google\.internal</url>
     <throttle timeframe="3600" series="web-attack">srcip</throttle>
     <description>Web attack: $(srcip) tries to read files outside the site.</description>
     <mitre>
@@ -29,7 +29,7 @@
 
   <rule id="201002" level="7">
     <if_sid>201000</if_sid>
-    <url type="pcre2">(?i)union(?:[\s+]|%20|%09|%0a|/\*.*?\*/|%2f%2a)+(?:all(?:[\s+]|%20)+)?select|(?:'|%27|%22)(?:[\s+]|%20)*(?:or|and)(?:[\s+]|%20)+\S{0,32}?(?:=|%3d|like)|information_schema|xp_cmdshell|(?:sleep|benchmark|pg_sleep|extractvalue|updatexml)(?:\(|%28)|waitfor(?:[\s+]|%20)+delay</url>
+    <url type="pcre2">(?i)union(?:[\s+]|%20|%09|%0a|/\*.*?\*/|%2f%2a)+(?:all(?:[\s+]|%20)+)?select|(?:'|%27|%22)(?:[\s+]|%20)*(?:or|and)(?:[\s+]|%20)+\S{0,32}?(?:=|%3d|like)|\d(?:[\s+]|%20)+(?:or|and)(?:[\s+]|%20)+\d+(?:=|%3d)\d|(?:;|%3b)(?:[\s+]|%20)*drop(?:[\s+]|%20)+table|information_schema|xp_cmdshell|(?:sleep|benchmark|pg_sleep|extractvalue|updatexml)(?:\(|%28)|waitfor(?:[\s+]|%20)+delay</url>
     <throttle timeframe="3600" series="web-attack">srcip</throttle>
     <description>Web attack: $(srcip) tries to inject SQL.</description>
     <mitre>
@@ -52,7 +52,7 @@
 
   <rule id="201004" level="10">
     <if_sid>201000</if_sid>
-    <regex type="pcre2">\(\)(?:\s|%20)*\{(?:\s|%20)*(?::|_|[A-Za-z])?[^}]{0,64};|(?i:\$|%24)(?:\{|%7b)[^}]{0,64}?(?:j|\$\{lower:j\}|\$\{upper:j\})(?:n|\$\{lower:n\}|\$\{upper:n\})[^}]{0,32}d[^}]{0,32}i[^:]{0,16}:</regex>
+    <regex type="pcre2">\(\)(?:\s|%20)*\{(?:\s|%20)*(?::|_|[A-Za-z])?[^}]{0,64};|(?i:\$|%24)(?:\{|%7b)[^}]{0,64}?(?:j|\$\{lower:j\}|\$\{upper:j\})(?:n|\$\{lower:n\}|\$\{upper:n\})[^}]{0,32}d[^}]{0,32}i[^:]{0,16}:|(?i:(?:\$|%24)(?:\{|%7b)jndi(?::|%3a))</regex>
     <throttle timeframe="3600">srcip</throttle>
     <description>Web attack: $(srcip) tries to run code through a header or a logged text.</description>
     <mitre>
@@ -356,6 +356,12 @@
     </mitre>
     <group>service_availability,pci_dss_6.5,nist_800_53_SI.4,</group>
   </rule>
+
+  <rule id="201113" level="0">
+    <if_sid>201101</if_sid>
+    <regex type="pcre2">^(?:\[[^\]]*\] )+(?:AH00128: )?File does not exist: </regex>
+    <description>Apache: a file is not there; the access log counts it.</description>
+  </rule>
 </group>
 
 <group name="web,nginx,">
@@ -428,7 +434,7 @@
   </rule>
 
   <rule id="201127" level="5">
-    <if_sid>201121</if_sid>
+    <if_sid>201120, 201121</if_sid>
     <match> limiting requests, | limiting connections by </match>
     <throttle timeframe="3600">srcip</throttle>
     <description>nginx: $(srcip) exceeds a rate limit.</description>
@@ -466,7 +472,7 @@
 
   <rule id="201143" level="3">
     <if_sid>201140</if_sid>
-    <match>SSL handshake failure|SSL client certificate not trusted</match>
+    <match>SSL handshake failure|during SSL handshake|SSL client certificate not trusted</match>
     <throttle timeframe="3600">srcip</throttle>
     <description>HAProxy: a TLS handshake with $(srcip) failed.</description>
     <mitre><id>T1046</id></mitre>

@@ -183,7 +183,7 @@
 
   <rule id="203116" level="8">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="osmatch">^4719$</field>
+    <field name="win.system.eventID" type="osmatch">^4719$|^4715$|^4817$|^4906$|^4912$</field>
     <options>no_full_log</options>
     <description>Windows: the audit policy was changed.</description>
     <mitre>
@@ -295,7 +295,7 @@
 
   <rule id="203127" level="5">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="osmatch">^4727$|^4729$|^4730$|^4731$|^4733$|^4734$|^4741$|^4743$|^4754$|^4757$|^4758$</field>
+    <field name="win.system.eventID" type="osmatch">^4727$|^4729$|^4730$|^4731$|^4733$|^4734$|^4741$|^4743$|^4754$|^4757$|^4758$|^4735$|^4737$|^4755$|^4764$</field>
     <options>no_full_log</options>
     <description>Windows: $(srcuser) changed the group or computer account $(win.eventdata.targetUserName).</description>
     <mitre><id>T1098</id></mitre>
@@ -304,7 +304,7 @@
 
   <rule id="203128" level="8">
     <if_sid>203100</if_sid>
-    <field name="win.system.eventID" type="osmatch">^4706$|^4707$|^4713$|^4739$|^4765$|^4794$</field>
+    <field name="win.system.eventID" type="osmatch">^4706$|^4707$|^4713$|^4739$|^4765$|^4794$|^4716$|^4766$|^4865$|^4866$|^4867$</field>
     <options>no_full_log</options>
     <description>Windows: $(srcuser) changed a trust, a domain policy, a SID history or the recovery password.</description>
     <mitre><id>T1484</id></mitre>
@@ -343,12 +343,35 @@
     <description>Windows: Remote Desktop, the Network Policy Server or AD FS refused a user on $(win.system.computer).</description>
     <group>authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
   </rule>
+
+  <!-- Windows itself grants rights to the virtual accounts of services. -->
+  <rule id="203140" level="5">
+    <if_sid>203100</if_sid>
+    <field name="win.system.eventID" type="osmatch">^4704$|^4705$|^4717$|^4718$</field>
+    <field name="win.eventdata.targetSid" type="pcre2" negate="yes">^S-1-5-(?:8[0-9]|111)-</field>
+    <options>no_full_log</options>
+    <description>Windows: $(srcuser) changed the rights of $(win.eventdata.targetSid).</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="203141" level="8">
+    <if_sid>203100</if_sid>
+    <field name="win.system.eventID" type="osmatch">^5136$</field>
+    <field name="win.eventdata.attributeLDAPDisplayName" type="osmatch">^msDS-AllowedToActOnBehalfOfOtherIdentity$|^msDS-AllowedToDelegateTo$|^msDS-KeyCredentialLink$|^nTSecurityDescriptor$|^gPCMachineExtensionNames$|^scriptPath$</field>
+    <field name="win.eventdata.subjectUserName" type="pcre2" negate="yes">\$$|^MSOL_</field>
+    <options>no_full_log</options>
+    <description>Windows: $(srcuser) changed $(win.eventdata.attributeLDAPDisplayName) in the directory.</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
 </group>
 
 <group name="windows,windows_system,">
   <rule id="203150" level="0" noalert="1">
     <if_sid>203099</if_sid>
     <field name="win.system.channel" type="osmatch">^System$</field>
+    <alias name="srcuser">win.logFileCleared.subjectUserName</alias>
     <description>Windows: all events of the system log.</description>
   </rule>
 
@@ -472,6 +495,15 @@
     <mitre><id>T1562.001</id></mitre>
     <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
   </rule>
+
+  <rule id="203174" level="7">
+    <if_sid>203170</if_sid>
+    <field name="win.system.eventID" type="osmatch">^1121$|^1123$|^1126$|^5013$</field>
+    <throttle timeframe="3600">win.system.eventID, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Windows Defender: it blocked a program, a connection or a change of its settings.</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
 </group>
 
 <group name="windows,windows_tasks,">
@@ -591,6 +623,14 @@
     <options>no_full_log</options>
     <description>Sysmon: $(win.eventdata.image) connected to $(dstip), which is unusual for this program.</description>
     <mitre><id>T1218</id></mitre>
+  </rule>
+
+  <rule id="203210" level="6">
+    <if_sid>203200</if_sid>
+    <field name="win.system.eventID" type="osmatch">^27$|^28$|^255$</field>
+    <throttle timeframe="3600">win.system.eventID, win.eventdata.image?, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Sysmon: it blocked a file operation or failed (event $(win.system.eventID)).</description>
   </rule>
 </group>
 

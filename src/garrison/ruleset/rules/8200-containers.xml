@@ -148,7 +148,7 @@
   <rule id="202051" level="7">
     <if_sid>202050</if_sid>
     <field name="objectRef.resource" type="pcre2">^pods$</field>
-    <field name="objectRef.subresource" type="pcre2">^(?:exec|attach|portforward)$</field>
+    <field name="objectRef.subresource" type="pcre2">^(?:exec|attach|portforward|ephemeralcontainers)$</field>
     <field name="responseStatus.code" type="pcre2">^(?:101|2\d\d)$</field>
     <throttle timeframe="3600">auditID, srcuser?, requestURI?</throttle>
     <description>Kubernetes: $(user.username) opened a shell or a connection into the pod $(objectRef.name).</description>
@@ -226,7 +226,7 @@
   <rule id="202058" level="5">
     <if_sid>202050</if_sid>
     <field name="objectRef.resource" type="pcre2">^secrets$</field>
-    <field name="verb" type="pcre2">^(?:get|list)$</field>
+    <field name="verb" type="pcre2">^(?:get|list|watch)$</field>
     <field name="responseStatus.code" type="pcre2">^2\d\d$</field>
     <field name="user.username" type="pcre2">^(?!system:)</field>
     <description>Kubernetes: $(user.username) read secrets of $(objectRef.namespace).</description>
@@ -240,8 +240,9 @@
     <if_sid>202050</if_sid>
     <field name="verb" type="pcre2">^(?:create|update|patch)$</field>
     <field name="responseStatus.code" type="pcre2">^2\d\d$</field>
-    <field name="user.username" type="pcre2">^(?!system:)</field>
-    <regex type="pcre2">"(?:privileged|hostPID|hostNetwork|hostIPC)" ?: ?true</regex>
+    <field name="user.username" type="pcre2" negate="yes">^(?:system:(?:node:|bootstrap:|apiserver$|addon-manager$|kube-|serviceaccount:kube-system:)|eks:|aksService$)</field>
+    <field name="objectRef.resource" type="pcre2">^(?:pods|deployments|daemonsets|statefulsets|replicasets|replicationcontrollers|jobs|cronjobs)$</field>
+    <regex type="pcre2">"(?:privileged|hostPID|hostNetwork|hostIPC)" ?: ?true|"add" ?: ?\[[^\]]{0,200}"(?:ALL|SYS_ADMIN|SYS_MODULE|SYS_PTRACE)"|"hostPath" ?: ?\{ ?"path" ?: ?"/(?:(?:etc|proc|root|var/lib/kubelet)/?|[\w/]{0,40}\.sock)?"</regex>
     <description>Kubernetes: $(user.username) made a pod with the rights of its host.</description>
     <mitre>
       <id>T1610</id>
@@ -268,11 +269,77 @@
     <field name="objectRef.resource" type="pcre2">^(?:daemonsets|deployments|cronjobs|statefulsets|mutatingwebhookconfigurations|validatingwebhookconfigurations)$</field>
     <field name="verb" type="pcre2">^(?:create|delete)$</field>
     <field name="responseStatus.code" type="pcre2">^2\d\d$</field>
+    <field name="user.username" type="pcre2" negate="yes">^(?:system:(?:node:|bootstrap:|apiserver$|addon-manager$|kube-|serviceaccount:kube-system:)|eks:|aksService$)</field>
     <description>Kubernetes: $(user.username) changed $(objectRef.resource) $(objectRef.name) ($(verb)).</description>
     <mitre>
       <id>T1610</id>
     </mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="202062" level="4" noalert="1">
+    <if_sid>202050</if_sid>
+    <field name="verb" type="osmatch">^create$|^update$|^patch$|^delete$|^deletecollection$</field>
+    <field name="responseStatus.code" type="pcre2">^2\d\d$</field>
+    <field name="user.username" type="pcre2" negate="yes">^(?:system:(?:node:|bootstrap:|apiserver$|addon-manager$|kube-|serviceaccount:kube-system:)|eks:|aksService$)</field>
+    <description>Kubernetes: all changes from outside the control plane.</description>
+  </rule>
+
+  <rule id="202063" level="6">
+    <if_sid>202062</if_sid>
+    <field name="objectRef.resource" type="osmatch">^roles$|^clusterroles$|^rolebindings$|^clusterrolebindings$|^serviceaccounts$|^certificatesigningrequests$</field>
+    <throttle timeframe="3600">srcuser, verb, requestURI?, objectRef.name?</throttle>
+    <description>Kubernetes: $(srcuser) changed roles or credentials: $(verb) $(objectRef.resource) $(objectRef.name).</description>
+    <mitre><id>T1098.006</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="202064" level="6">
+    <if_sid>202062</if_sid>
+    <field name="objectRef.resource" type="osmatch">^networkpolicies$|^mutatingwebhookconfigurations$|^validatingwebhookconfigurations$|^validatingadmissionpolicies$|^validatingadmissionpolicybindings$</field>
+    <throttle timeframe="3600">srcuser, verb, requestURI?, objectRef.name?</throttle>
+    <description>Kubernetes: $(srcuser) changed a network or admission policy: $(verb) $(objectRef.name).</description>
+    <mitre><id>T1562.001</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="202065" level="6">
+    <if_sid>202062</if_sid>
+    <field name="objectRef.namespace" type="osmatch">^kube-system$</field>
+    <field name="objectRef.resource" type="osmatch">^pods$|^daemonsets$|^deployments$|^cronjobs$|^configmaps$|^secrets$</field>
+    <throttle timeframe="3600">srcuser, verb, requestURI?, objectRef.name?</throttle>
+    <description>Kubernetes: $(srcuser) changed kube-system: $(verb) $(objectRef.resource) $(objectRef.name).</description>
+    <mitre><id>T1610</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="202066" level="5">
+    <if_sid>202062</if_sid>
+    <regex type="pcre2">"hostPath" ?:|"type" ?: ?"NodePort"</regex>
+    <field name="verb" type="osmatch">^create$</field>
+    <throttle timeframe="3600">srcuser, verb, requestURI?, objectRef.name?</throttle>
+    <description>Kubernetes: $(srcuser) gave $(objectRef.name) a folder or a port of the host.</description>
+    <mitre><id>T1611</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="202067" level="5">
+    <if_sid>202062</if_sid>
+    <field name="verb" type="osmatch">^delete$|^deletecollection$</field>
+    <field name="objectRef.resource" type="osmatch">^namespaces$|^nodes$|^persistentvolumes$|^secrets$|^customresourcedefinitions$</field>
+    <throttle timeframe="3600">srcuser, verb, requestURI?, objectRef.name?</throttle>
+    <description>Kubernetes: $(srcuser) deleted $(objectRef.resource) $(objectRef.name).</description>
+    <mitre><id>T1485</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="202068" level="10">
+    <if_sid>202056</if_sid>
+    <field name="requestObject.roleRef.name" type="osmatch">^cluster-admin$</field>
+    <field name="user.username" type="pcre2" negate="yes">^(?:system:(?:node:|bootstrap:|apiserver$|addon-manager$|kube-|serviceaccount:kube-system:)|eks:|aksService$)</field>
+    <description>Kubernetes: $(srcuser) granted the role cluster-admin.</description>
+    <mitre><id>T1098.006</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
   </rule>
 </group>
 

@@ -78,6 +78,21 @@
     <description>named: a request of $(srcip) has an invalid signature.</description>
     <group>access_denied,pci_dss_10.2.4,</group>
   </rule>
+
+  <rule id="202209" level="5">
+    <if_sid>202200</if_sid>
+    <regex type="pcre2">\): (?:view \S+ )?(?:rpz \S+ (?:NXDOMAIN|NODATA|DROP|CNAME|Local-Data) rewrite|rate limit (?:drop|slip)) </regex>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>named: a policy zone or a rate limit blocked a query of $(srcip).</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="202210" level="7">
+    <if_sid>202200</if_sid>
+    <match>^exiting (due to |^reloading configuration failed</match>
+    <description>named: the server failed or cannot load its configuration.</description>
+    <group>service_availability,</group>
+  </rule>
 </group>
 
 <group name="syslog,dns,unbound,">
@@ -108,7 +123,7 @@
   <rule id="202240" level="1" accuracy="0" noalert="1">
     <decoded_as>samba</decoded_as>
     <alias name="status">Authentication.status</alias>
-    <alias name="dstuser">Authentication.clientAccount</alias>
+    <alias name="dstuser">Authentication.clientAccount, Authorization.account, groupChange.user, passwordChange.dn</alias>
     <description>Samba: all events.</description>
   </rule>
 
@@ -128,6 +143,14 @@
     <description>Samba: $(dstuser) logged in from $(srcip).</description>
     <mitre><id>T1078</id></mitre>
     <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="202243" level="5">
+    <if_sid>202240</if_sid>
+    <field name="type" type="osmatch">^groupChange$|^passwordChange$</field>
+    <description>Samba: a change of the groups or the password of $(dstuser) was requested.</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
   </rule>
 </group>
 

@@ -30,7 +30,7 @@
 
   <rule id="202402" level="5">
     <if_sid>202399, 202400</if_sid>
-    <field name="message" type="pcre2">^(?:no pg_hba\.conf entry|pg_hba\.conf rejects connection) </field>
+    <field name="message" type="pcre2">^(?:no pg_hba\.conf entry|pg_hba\.conf rejects (?:replication )?connection) </field>
     <throttle timeframe="3600" series="postgresql-login">srcip</throttle>
     <description>PostgreSQL: $(srcip) may not log in as $(dstuser).</description>
     <mitre>
@@ -94,7 +94,7 @@
   <!-- PostgreSQL logs the whole statement. The alert therefore contains a password if the statement does. -->
   <rule id="202408" level="5">
     <if_sid>202399, 202400</if_sid>
-    <field name="message" type="pcre2">(?i)^(?:statement|execute \S+): \s*(?:(?:create|alter|drop)\s+(?:role|user|group)|grant|revoke)\s</field>
+    <field name="message" type="pcre2">(?i)^AUDIT: \w+,\d+,\d+,ROLE,|^(?:statement|execute \S+): \s*(?:(?:create|alter|drop)\s+(?:role|user|group)|grant|revoke)\s</field>
     <field name="severity" type="osmatch">^LOG$</field>
     <description>PostgreSQL: a role or its rights were changed.</description>
     <mitre><id>T1098</id></mitre>
@@ -122,6 +122,14 @@
     <field name="message" type="pcre2">(?i)^statement: \s*(?:drop\s+database|alter\s+system)\s</field>
     <description>PostgreSQL: a database was dropped or the server settings were changed.</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="202420" level="7">
+    <if_sid>202399, 202400</if_sid>
+    <field name="message" type="pcre2">^(?:sorry, too many clients|remaining connection slots|out of memory|could not .*No space left|invalid page in block)</field>
+    <throttle timeframe="3600" />
+    <description>PostgreSQL: the server lacks connections, memory or a working disk.</description>
+    <group>service_availability,</group>
   </rule>
 </group>
 
@@ -185,5 +193,13 @@
     <if_sid>202430</if_sid>
     <match>Aborted connection </match>
     <description>MySQL: a connection of $(srcip) was aborted.</description>
+  </rule>
+
+  <rule id="202440" level="5">
+    <if_sid>202430</if_sid>
+    <field name="statement" type="pcre2">(?i)^\s*(?:grant|revoke|set password|(?:create|alter|drop|rename) (?:user|role)|drop database)\b</field>
+    <description>MySQL: $(srcuser) sent a statement that changes users or drops a database.</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
   </rule>
 </group>

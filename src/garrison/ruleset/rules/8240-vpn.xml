@@ -18,7 +18,7 @@
 
   <rule id="202502" level="5">
     <if_sid>202500</if_sid>
-    <match>TLS Auth Error: Auth Username/Password verification failed for peer|VERIFY ERROR: |AUTH_FAILED</match>
+    <match>TLS Auth Error: Auth Username/Password verification failed for peer|VERIFY ERROR: |AUTH_FAILED|' could not authenticate</match>
     <throttle timeframe="3600" series="openvpn-login">srcip</throttle>
     <description>OpenVPN: a login failed from $(srcip).</description>
     <mitre>

@@ -33,7 +33,7 @@
 
   <rule id="204003" level="3">
     <if_sid>204000</if_sid>
-    <field name="logid" type="pcre2">(?:32001|39424|39947|43008)$</field>
+    <field name="logid" type="pcre2">(?:32001|39424|39947|43008|43039)$</field>
     <description>FortiGate: $(dstuser) logged in from $(srcip).</description>
     <mitre><id>T1078</id></mitre>
     <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
@@ -92,6 +92,7 @@
     <field name="type" type="osmatch">^event$</field>
     <field name="level" type="osmatch">^emergency$|^alert$|^critical$|^error$</field>
     <throttle timeframe="3600">logid, devname?</throttle>
+    <match negate="yes">subtype="wad"</match>
     <description>FortiGate: $(logdesc).</description>
     <group>service_availability,</group>
   </rule>
@@ -103,6 +104,13 @@
     <description>FortiGate: VPN login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
     <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204012" level="7">
+    <if_sid>204000</if_sid>
+    <field name="logdesc" type="pcre2">(?i)\bIoC\b|compromised|config\w* (?:backed up|restored)|image (?:loaded|restored|updated)|factory|device (?:rebooted|shutdown)|log (?:file )?(?:cleared|deleted by user)</field>
+    <throttle timeframe="3600">logid, devname?, srcip?, dstuser?</throttle>
+    <description>FortiGate: check this event: $(logdesc).</description>
   </rule>
 </group>
 
@@ -122,7 +130,7 @@
 
   <rule id="204022" level="6">
     <if_sid>204020</if_sid>
-    <field name="type" type="osmatch">^THREAT$</field>
+    <field name="type" type="osmatch">^THREAT$|^CORRELATION$</field>
     <field name="subtype" type="osmatch" negate="yes">^url$|^file$</field>
     <throttle timeframe="3600">srcip, signature, action?</throttle>
     <description>PAN-OS: threat from $(srcip): $(signature).</description>
@@ -201,6 +209,14 @@
     <description>PAN-OS: $(message)</description>
     <group>service_availability,</group>
   </rule>
+
+  <rule id="204031" level="10">
+    <if_sid>204020</if_sid>
+    <field name="message" type="pcre2">^Log type \S+ cleared</field>
+    <description>PAN-OS: a log was cleared: $(message)</description>
+    <mitre><id>T1070</id></mitre>
+    <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
+  </rule>
 </group>
 
 <group name="device,checkpoint,">
@@ -209,10 +225,11 @@
     <alias name="srcip">src, client_ip</alias>
     <alias name="dstip">dst</alias>
     <alias name="srcport">s_port</alias>
-    <alias name="dstport">service</alias>
+    <alias name="dstport">service, svc</alias>
     <alias name="protocol">proto</alias>
     <alias name="dstuser">administrator, src_user_name</alias>
     <alias name="signature">protection_name, attack, malware_action</alias>
+    <alias name="action">Action</alias>
     <description>Check Point: all events.</description>
   </rule>
 
@@ -258,7 +275,7 @@
 
   <rule id="204046" level="5">
     <if_sid>204040</if_sid>
-    <field name="operation" type="pcre2">^(?:Create|Set|Modify|Delete|Install|Publish)</field>
+    <field name="operation" type="pcre2">^(?:Create|Set|Modify|Delete|Install|Publish|Run|Revert|Uninstall)</field>
     <description>Check Point: $(dstuser) changed the configuration: $(operation).</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
@@ -272,7 +289,7 @@
 
   <rule id="204061" level="4">
     <if_sid>204060</if_sid>
-    <id type="pcre2">^(?:1060(?:0[1267]|1[024678]|2[13])|10610[023]|31300[1489]|401004|710003)$</id>
+    <id type="pcre2">^(?:1060(?:0[1267]|1[024678]|2[13])|10610[023]|31300[1489]|304002|401004|710003)$</id>
     <field name="message" type="pcre2" negate="yes">^access-list \S+ (?:permitted|est-allowed) </field>
     <throttle timeframe="3600" series="scan">srcip</throttle>
     <description>Cisco firewall: a connection from $(srcip) to $(dstip) was denied.</description>
@@ -281,7 +298,7 @@
 
   <rule id="204062" level="5">
     <if_sid>204060</if_sid>
-    <id>^113005$|^113015$|^605004$|^611102$|^716039$|^109006$|^308001$</id>
+    <id>^113005$|^113015$|^605004$|^611102$|^716039$|^109006$|^308001$|^113016$|^113017$|^109033$|^109034$</id>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Cisco firewall: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
@@ -290,7 +307,7 @@
 
   <rule id="204063" level="3">
     <if_sid>204060</if_sid>
-    <id>^605005$|^611101$|^113039$|^716001$|^716038$|^722051$</id>
+    <id>^605005$|^611101$|^113039$|^716001$|^716038$|^722051$|^113004$|^113012$</id>
     <description>Cisco firewall: $(dstuser) logged in from $(srcip).</description>
     <mitre><id>T1078</id></mitre>
     <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
@@ -298,7 +315,7 @@
 
   <rule id="204064" level="5">
     <if_sid>204060</if_sid>
-    <id>^111008$|^111010$|^111003$</id>
+    <id>^111008$|^111010$|^111003$|^502103$</id>
     <field name="message" type="pcre2" negate="yes">^User '[^']*'(?:, running '[^']*' from IP \S+)? executed (?:the )?'(?:login|exit|ping|traceroute|terminal pager|dir)\b</field>
     <description>Cisco firewall: $(message)</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
@@ -314,7 +331,7 @@
 
   <rule id="204066" level="6">
     <if_sid>204060</if_sid>
-    <id type="pcre2">^(?:43000[15]|4000\d\d|73310[12])$</id>
+    <id type="pcre2">^(?:43000[15]|4000\d\d|73310[12]|733201|401002|338[02]0\d|405001)$</id>
     <alias name="signature">message</alias>
     <throttle timeframe="3600">srcip, signature, action?</throttle>
     <description>Cisco firewall: threat from $(srcip): $(signature).</description>
@@ -340,7 +357,7 @@
   <rule id="204069" level="4">
     <if_sid>204060</if_sid>
     <field name="severity" type="osmatch">^0$|^1$|^2$</field>
-    <id type="pcre2" negate="yes">^4300</id>
+    <id type="pcre2" negate="yes">^(?:4300|3020)</id>
     <throttle timeframe="3600">id</throttle>
     <description>Cisco firewall: $(message)</description>
     <group>service_availability,</group>
@@ -363,7 +380,7 @@
 
   <rule id="204081" level="5">
     <if_sid>204080</if_sid>
-    <match>login failure for user </match>
+    <match>login failure for user | authentication failed</match>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>MikroTik: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
@@ -372,7 +389,7 @@
 
   <rule id="204082" level="3">
     <if_sid>204080</if_sid>
-    <match> logged in from </match>
+    <match> logged in from | logged in, </match>
     <description>MikroTik: $(dstuser) logged in from $(srcip).</description>
     <mitre><id>T1078</id></mitre>
     <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
@@ -399,6 +416,13 @@
     <description>MikroTik: $(srcuser) changed a user or a script.</description>
     <mitre><id>T1098</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="204086" level="4">
+    <if_sid>204080</if_sid>
+    <regex type="pcre2">denied winbox/dude connect from |^\S*,critical\b</regex>
+    <throttle timeframe="3600">srcip?</throttle>
+    <description>MikroTik: the router refused a management connection or reports a critical event.</description>
   </rule>
 </group>
 
@@ -478,7 +502,7 @@
 
   <rule id="204121" level="5">
     <if_sid>204120</if_sid>
-    <match>Rejected password for user |Cannot login |Failed login |SSH login has failed|com.vmware.sso.LoginFailure</match>
+    <regex type="pcre2">Rejected password for user |Cannot login |Failed login |SSH login has failed|sso\.LoginFailure|^Authentication of user \S+ failed</regex>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>vSphere: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
@@ -537,7 +561,7 @@
 
   <rule id="204128" level="10">
     <if_sid>204127</if_sid>
-    <field name="command" type="pcre2">(?i)vm process kill|snapshot\.removeall|execInstalledOnly|firewall (?:unload|set)|acceptance set|no-sig-check</field>
+    <field name="command" type="pcre2">(?i)vm process kill|snapshot\.removeall|execInstalledOnly|firewall (?:unload|set)|acceptance set|no-sig-check|system (?:account (?:add|set)|permission set|syslog config set|auditrecords \w+ disable)</field>
     <description>ESXi: $(srcuser) stops machines, removes snapshots or weakens the host: $(command)</description>
     <mitre><id>T1489</id><id>T1490</id></mitre>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
@@ -548,6 +572,13 @@
     <regex type="pcre2">Guest operation (?:Start Program|Initiate File Transfer)</regex>
     <description>vSphere: a program was started or a file was copied in a virtual machine.</description>
     <mitre><id>T1059</id></mitre>
+  </rule>
+
+  <rule id="204130" level="3">
+    <if_sid>204120</if_sid>
+    <id>^VmReconfiguredEvent$|^VmCreatedEvent$|^VmClonedEvent$|^VmPoweredOffEvent$|^DatastoreFileDownloadEvent$|^DatastoreFileUploadEvent$|^DatastoreFileDeletedEvent$</id>
+    <description>vSphere: a virtual machine or its files were changed or copied: $(id).</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
 </group>
 
@@ -573,7 +604,7 @@
 
   <rule id="204144" level="6">
     <if_sid>204140</if_sid>
-    <regex type="pcre2">(?i)(?:^(?:[^|]*\|){4,5}[^|=]{0,80}?|\bcat=\S{0,16}?)\b(?:threat|intrusion|ips|malware|virus|exploit|attack|honeypot|anomaly)\b|^[^=]*\|(?:SmartDefense|(?:New )?Anti.(?:Malware|Virus|Bot))\|</regex>
+    <regex type="pcre2">(?i)(?:^(?:[^|]*\|){4,5}[^|=]{0,80}?|\bcat=\S{0,16}?)\b(?:threat|intrusion|ips|malware|virus|exploit|attack|honeypot|waf|appfw|(?:web)?reputation|brute.?force|port.?scan|botnet|ransomware|trojan|worm|phishing|injection|anomaly)\b|^[^=]*\|(?:SmartDefense|(?:New )?Anti.(?:Malware|Virus|Bot))\|</regex>
     <match type="pcre2" negate="yes">^(?:[^|]*\|){4,5}(?:url|file)\||^LEEF:(?:[^|]*\|){5,8}?cat=THREAT\|[Ss]ubtype=(?:url|file)\|</match>
     <throttle timeframe="3600">srcip, signature, action?</throttle>
     <description>$(device.product): threat from $(srcip): $(signature).</description>
@@ -591,7 +622,7 @@
   <!-- Threats come first, because an attacker can put the words of a login into a request. -->
   <rule id="204141" level="6" noalert="1">
     <if_sid>204140</if_sid>
-    <regex type="pcre2">(?i)(?:log[ _-]?[io]n|\bauth(?:entication)?|sign[ -]?in)|logged in|Admin Accessed</regex>
+    <regex type="pcre2">(?i)(?:log[ _-]?[io]n|\bauth(?:entication)?|sign[ -]?in)|(?:logged|signed) in|(?:Admin|Network) Accessed</regex>
     <field name="event.name" type="pcre2" negate="yes">(?i)threat|traffic|utm:|intrusion</field>
     <description>CEF or LEEF: events about logins.</description>
   </rule>
@@ -607,7 +638,7 @@
 
   <rule id="204143" level="3">
     <if_sid>204141</if_sid>
-    <regex type="pcre2">(?i)(?:log[ _-]?[io]n|\bauth(?:entication)?|sign[ -]?in)[ _-]?succe|logged in|Admin Accessed|(?:outcome|status|result)=succe|act=Log In</regex>
+    <regex type="pcre2">(?i)(?:log[ _-]?[io]n|\bauth(?:entication)?|sign[ -]?in)[ _-]?succe|(?:logged|signed) in|(?:Admin|Network) Accessed|(?:outcome|status|result)=succe|act=Log In</regex>
     <description>$(device.product): $(dstuser) logged in from $(srcip).</description>
     <mitre><id>T1078</id></mitre>
     <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
@@ -640,6 +671,14 @@
     <throttle timeframe="3600">srcip</throttle>
     <description>$(device.product): a content filter blocked a request of $(srcip).</description>
     <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="204150" level="4">
+    <if_sid>204140</if_sid>
+    <field name="event.severity" type="osmatch">^6$</field>
+    <match type="pcre2" negate="yes">(?i)\bact(?:ion)?=(?:den[yi]|drop|block|reject|reset|accept|allow)</match>
+    <throttle timeframe="3600">event.code, srcip?</throttle>
+    <description>$(device.product): warning: $(event.name).</description>
   </rule>
 </group>
 
@@ -714,8 +753,8 @@
   <rule id="204180" level="1" accuracy="0" noalert="1">
     <decoded_as>json</decoded_as>
     <field name="ts" type="pcre2">.</field>
-    <match>"id.orig_h"|"note"</match>
-    <alias name="srcip">id.orig_h, src</alias>
+    <match>"id.orig_h"|"note"|"uids"</match>
+    <alias name="srcip">id.orig_h, src, client_addr</alias>
     <alias name="dstip">id.resp_h, dst</alias>
     <alias name="srcport">id.orig_p</alias>
     <alias name="dstport">id.resp_p, p</alias>
@@ -770,5 +809,85 @@
     <field name="uid" type="pcre2">.</field>
     <match negate="yes">"note"|"seen.indicator"|"auth_success"</match>
     <description>Zeek: a record of traffic.</description>
+  </rule>
+</group>
+
+<group name="device,cisco,">
+  <rule id="204400" level="1" accuracy="0" noalert="1">
+    <decoded_as>cisco-ios</decoded_as>
+    <description>Cisco IOS: all events.</description>
+  </rule>
+
+  <rule id="204401" level="5">
+    <if_sid>204400</if_sid>
+    <id>^LOGIN_FAILED$</id>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Cisco IOS: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204402" level="3">
+    <if_sid>204400</if_sid>
+    <id>^LOGIN_SUCCESS$</id>
+    <throttle timeframe="3600">dstuser, srcip?</throttle>
+    <description>Cisco IOS: $(dstuser) logged in.</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
+  </rule>
+
+  <rule id="204403" level="5">
+    <if_sid>204400</if_sid>
+    <id>^CONFIG_I$|^CONFIG_P$|^CFGLOG_LOGGEDCMD$|^USERNAME_CONFIGURATION$|^USER_PRIVILEGE_UPDATE$|^RELOAD$</id>
+    <description>Cisco IOS: the device was changed: $(message)</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204404" level="5">
+    <if_sid>204400</if_sid>
+    <id type="pcre2">AUTH_?FAIL|BADAUTH|USER_LOCKED|QUIET_MODE_ON|VIOLATION|_DENY$|ERR_DISABLE|^FAIL$</id>
+    <throttle timeframe="3600">id, srcip?</throttle>
+    <description>Cisco IOS: access was refused: $(message)</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="204405" level="4">
+    <if_sid>204400</if_sid>
+    <field name="severity" type="osmatch">^0$|^1$|^2$</field>
+    <throttle timeframe="3600">id</throttle>
+    <description>Cisco IOS: $(message)</description>
+    <group>service_availability,</group>
+  </rule>
+
+  <rule id="204406" level="2">
+    <if_sid>204400</if_sid>
+    <action type="osmatch">^denied$</action>
+    <description>Cisco IOS: a packet from $(srcip) was blocked.</description>
+    <group>device_drop,firewall_drop,</group>
+  </rule>
+</group>
+
+<group name="device,proxmox,">
+  <rule id="204410" level="1" accuracy="0" noalert="1">
+    <decoded_as>proxmox</decoded_as>
+    <description>Proxmox: all events.</description>
+  </rule>
+
+  <rule id="204411" level="5">
+    <if_sid>204410</if_sid>
+    <match>^authentication failure; </match>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Proxmox: login of $(dstuser) failed from $(srcip).</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="204412" level="3">
+    <if_sid>204410</if_sid>
+    <match> auth for user '</match>
+    <throttle timeframe="3600">dstuser, srcip?</throttle>
+    <description>Proxmox: $(dstuser) logged in.</description>
+    <mitre><id>T1078</id></mitre>
+    <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
   </rule>
 </group>

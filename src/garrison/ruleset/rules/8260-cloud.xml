@@ -5,11 +5,12 @@
     <decoded_as>json</decoded_as>
     <match>"eventSource"|"cloudtrail"</match>
     <alias name="action">aws.eventName, eventName</alias>
-    <alias name="srcip">aws.sourceIPAddress, sourceIPAddress</alias>
+    <alias name="srcip">aws.sourceIPAddress, aws.source_ip_address, sourceIPAddress</alias>
     <alias name="srcuser">aws.userIdentity.userName, aws.userIdentity.arn, aws.userIdentity.type, userIdentity.userName, userIdentity.arn, userIdentity.type</alias>
     <alias name="status">aws.errorCode, aws.responseElements.ConsoleLogin, errorCode, responseElements.ConsoleLogin</alias>
     <alias name="account_type">aws.userIdentity.type, userIdentity.type</alias>
     <alias name="is_public">aws.requestParameters.publiclyAccessible, requestParameters.publiclyAccessible</alias>
+    <alias name="service">aws.eventSource, eventSource</alias>
     <description>CloudTrail: all events.</description>
   </rule>
 
@@ -74,7 +75,7 @@
 
   <rule id="204208" level="12">
     <if_sid>204200</if_sid>
-    <action type="osmatch">^StopLogging$|^DeleteTrail$|^DeleteFlowLogs$|^DeleteDetector$|^DisableSecurityHub$|^StopConfigurationRecorder$|^DeleteConfigurationRecorder$|^DeleteEventDataStore$|^LeaveOrganization$|^DeleteDeliveryChannel$|^StopActivityStream$|^DeleteModelInvocationLoggingConfiguration$</action>
+    <action type="osmatch">^StopLogging$|^DeleteResolverQueryLogConfig$|^DisableMacie$|^StopEventDataStoreIngestion$|^CloseAccount$|^DeleteTrail$|^DeleteFlowLogs$|^DeleteDetector$|^DisableSecurityHub$|^StopConfigurationRecorder$|^DeleteConfigurationRecorder$|^DeleteEventDataStore$|^LeaveOrganization$|^DeleteDeliveryChannel$|^StopActivityStream$|^DeleteModelInvocationLoggingConfiguration$</action>
     <description>CloudTrail: $(srcuser) disabled logging or threat detection: $(action).</description>
     <mitre><id>T1562.008</id></mitre>
     <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
@@ -90,7 +91,7 @@
 
   <rule id="204210" level="7">
     <if_sid>204200</if_sid>
-    <action type="osmatch">^PutBucketPolicy$|^PutBucketAcl$|^DeleteBucketPolicy$|^DeleteBucketPublicAccessBlock$|^DeleteAccountPublicAccessBlock$|^ModifySnapshotAttribute$|^ModifyImageAttribute$|^ModifyDBSnapshotAttribute$|^CreateInstanceExportTask$|^UpdateTrail$|^PutEventSelectors$|^PutKeyPolicy$|^DisableEbsEncryptionByDefault$|^DeleteBucketEncryption$|^DeleteBucketReplication$|^SetRepositoryPolicy$|^UpdateProjectVisibility$|^StartExportTask$</action>
+    <action type="pcre2">^(?:(?:Put|Delete)(?:Bucket(?:Policy|Acl|Logging|Replication|Versioning|Cors|Website)|\w*PublicAccessBlock|(?:Resource|Key|FileSystem|BackupVaultAccess)Policy)$|Modify(?:\w*Snapshot|Image)Attribute|Add\w*Permission|CreateFunctionUrlConfig|CreateResourceShare|(?:CreateInstance|Start)ExportTask|UpdateTrail|PutEventSelectors|DisableEbsEncryptionByDefault|DeleteBucketEncryption|SetRepositoryPolicy|UpdateProjectVisibility)</action>
     <description>CloudTrail: $(srcuser) changed the access to data or its logging: $(action).</description>
     <mitre><id>T1537</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
@@ -98,7 +99,7 @@
 
   <rule id="204211" level="7">
     <if_sid>204200</if_sid>
-    <action type="osmatch">^DeleteBucket$|^ScheduleKeyDeletion$|^DisableKey$|^DeleteDBInstance$|^DeleteDBCluster$|^DeleteBackupVault$|^DeleteLogGroup$|^DeleteDBSnapshot$|^DeleteDBClusterSnapshot$|^DeleteDBInstanceAutomatedBackup$</action>
+    <action type="osmatch">^DeleteBucket$|^DeleteRecoveryPoint$|^DeleteBackupPlan$|^DeleteFileSystem$|^DeleteTable$|^DeleteSecret$|^DeleteCluster$|^DeleteHostedZone$|^ScheduleKeyDeletion$|^DisableKey$|^DeleteDBInstance$|^DeleteDBCluster$|^DeleteBackupVault$|^DeleteLogGroup$|^DeleteDBSnapshot$|^DeleteDBClusterSnapshot$|^DeleteDBInstanceAutomatedBackup$</action>
     <description>CloudTrail: $(srcuser) deleted data or a key: $(action).</description>
     <mitre><id>T1485</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
@@ -106,7 +107,7 @@
 
   <rule id="204212" level="5">
     <if_sid>204200</if_sid>
-    <action type="osmatch">^AuthorizeSecurityGroupIngress$|^ModifySecurityGroupRules$|^CreateNetworkAclEntry$|^DeleteNetworkAclEntry$|^CreateVpcPeeringConnection$|^ImportKeyPair$|^AuthorizeDBSecurityGroupIngress$|^DisassociateWebACL$|^DeleteWebACL$|^CreateTrafficMirrorSession$|^EnableRegion$</action>
+    <action type="pcre2">^(?:(?:Authorize|Revoke|Create|Delete|Modify|Update|Replace|Attach|Detach|Accept|Disassociate)(?:(?:DB)?SecurityGroup|NetworkAcl|Route(?:$|Table)|(?:Internet|Customer|Vpn)Gateway|VpcPeering|WebACL|TrafficMirror(?:Session|Target))|(?:Import|Create)KeyPair|EnableRegion|TransferDomain|DisableDomainTransferLock)</action>
     <description>CloudTrail: $(srcuser) changed network access: $(action).</description>
     <mitre><id>T1562.007</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
@@ -135,6 +136,68 @@
     <action type="pcre2">^(?:Create|Modify|Restore)DB</action>
     <field name="is_public" type="osmatch">^true$</field>
     <description>CloudTrail: $(srcuser) gave a database a public address: $(action).</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <!-- The next two rules test the service and the verb, so they also cover calls that AWS adds later. -->
+  <rule id="204300" level="5">
+    <if_sid>204200</if_sid>
+    <field name="service" type="pcre2">^(?:iam|sso|sso-directory|identitystore|organizations|rolesanywhere|account)\.</field>
+    <action type="pcre2">^(?!CreateToken|CreateSession|CreateServiceLinked)(?:Create|Delete|Update|Upload|Put|Add|Remove|Attach|Detach|Set|Reset|Disable|Associate|Invite|Move|Register|ChangePassword)</action>
+    <description>CloudTrail: $(srcuser) changed an identity service: $(action).</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="204301" level="6">
+    <if_sid>204200</if_sid>
+    <field name="service" type="pcre2">^(?:cloudtrail|guardduty|securityhub|securitylake|config|macie2|inspector2|access-analyzer|detective|wafv2|waf|shield|network-firewall|monitoring|events|bedrock)\.</field>
+    <action type="pcre2">^(?:Delete|Disable|BatchDisable|Disassociate|Stop|Update|Archive|BatchUpdateFindings|Create(?:IPSet|Filter))</action>
+    <throttle timeframe="3600">srcuser, action, srcip?</throttle>
+    <description>CloudTrail: $(srcuser) changed monitoring or a protection: $(action).</description>
+    <mitre><id>T1562.001</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204302" level="5">
+    <if_sid>204200</if_sid>
+    <action type="osmatch">^SendCommand$|^StartSession$|^SendSSHPublicKey$|^SendSerialConsoleSSHPublicKey$|^EnableSerialConsoleAccess$|^ExecuteCommand$</action>
+    <description>CloudTrail: $(srcuser) opened a session or ran a command on a machine: $(action).</description>
+    <mitre><id>T1651</id></mitre>
+  </rule>
+
+  <rule id="204303" level="5">
+    <if_sid>204200</if_sid>
+    <action type="osmatch">^GetPasswordData$|^GetFederationToken$|^BatchGetSecretValue$|^AssumeRoot$|^PasswordRecoveryRequested$|^GetAccountAuthorizationDetails$</action>
+    <throttle timeframe="3600">srcuser, action, srcip?</throttle>
+    <description>CloudTrail: $(srcuser) requested credentials or a list of all rights: $(action).</description>
+    <mitre><id>T1552</id></mitre>
+    <group>secrets,pci_dss_10.2.1,</group>
+  </rule>
+
+  <rule id="204304" level="3">
+    <if_sid>204200</if_sid>
+    <action type="pcre2">^(?:(?:Run|Terminate)Instances|ModifyInstanceAttribute|(?:Create|Update|Delete)Function|AddRoleToDB|(?:Associate|Replace)IamInstanceProfile|Delete(?:Snapshot|Volume|Stack|Vpc|LogStream)$)</action>
+    <throttle timeframe="3600">srcuser, action, srcip?</throttle>
+    <description>CloudTrail: $(srcuser) changed machines, storage or functions: $(action).</description>
+    <mitre><id>T1578</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204305" level="8">
+    <if_sid>204212</if_sid>
+    <action type="pcre2">^Authorize.*Ingress$</action>
+    <match>"0.0.0.0/0"|"::/0"</match>
+    <description>CloudTrail: $(srcuser) opened a port to the whole internet.</description>
+    <mitre><id>T1562.007</id></mitre>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204306" level="10">
+    <if_sid>204210</if_sid>
+    <regex type="pcre2">groups/global/(?:All|Authenticated)Users|"public-read|"add": ?\{"items": ?\[\{"group": ?"all"|"valuesToAdd": ?\["all"</regex>
+    <description>CloudTrail: $(srcuser) made data public: $(action).</description>
+    <mitre><id>T1537</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
 </group>
@@ -176,7 +239,7 @@
 
   <rule id="204221" level="5">
     <if_sid>204220</if_sid>
-    <action type="pcre2">^user\.(?:session\.start|authentication\.)</action>
+    <action type="pcre2">^policy\.evaluate_sign_on|^user\.(?:session\.start|authentication\.)</action>
     <status>^FAILURE$|^DENY$</status>
     <alias name="dstuser">srcuser</alias>
     <throttle timeframe="3600">srcip</throttle>
@@ -205,7 +268,7 @@
 
   <rule id="204224" level="10">
     <if_sid>204220</if_sid>
-    <action type="osmatch">^user.account.privilege.grant$|^group.privilege.grant$|^system.api_token.create$|^system.idp.lifecycle.create$|^user.session.impersonation.initiate$|^user.session.impersonation.grant$</action>
+    <action type="osmatch">^user.account.privilege.grant$|^group.privilege.grant$|^iam.resourceset.bindings.add$|^app.oauth2.client.privilege.grant$|^app.oauth2.admin.consent.grant$|^system.api_token.create$|^system.idp.lifecycle.create$|^user.session.impersonation.initiate$|^user.session.impersonation.grant$</action>
     <description>Okta: $(srcuser) granted administrator rights or other wide access: $(action).</description>
     <mitre><id>T1098</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
@@ -221,7 +284,7 @@
 
   <rule id="204226" level="8">
     <if_sid>204220</if_sid>
-    <action type="osmatch">^security.threat.detected$|^security.attack.start$|^security.session.detect_client_roaming$|^user.account.report_suspicious_activity_by_enduser$|^user.mfa.okta_verify.deny_push$|^user.mfa.attempt_bypass$</action>
+    <action type="osmatch">^security.threat.detected$|^security.breached_credential.detected$|^user.risk.detect$|^security.attack.start$|^security.session.detect_client_roaming$|^user.account.report_suspicious_activity_by_enduser$|^user.mfa.okta_verify.deny_push$|^user.mfa.attempt_bypass$</action>
     <description>Okta: $(srcuser) is named in a report of suspicious activity: $(action).</description>
     <mitre><id>T1078.004</id></mitre>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
@@ -229,17 +292,55 @@
 
   <rule id="204227" level="5">
     <if_sid>204220</if_sid>
-    <action type="pcre2">^(?:(?:user|policy|application)\.lifecycle|policy\.rule|zone|group\.user_membership)\.|^user\.account\.reset_password</action>
+    <action type="pcre2">^(?:(?:user|policy|application)\.lifecycle|policy\.rule|zone|group\.user_membership)\.|^user\.account\.reset_password|^(?:iam\.|system\.(?:idp\.lifecycle|api_token|agent\.ad\.create)|security\.(?:authenticator|threat\.configuration|behavior\.settings|trusted_origin)|network_zone\.|(?:event|inline)_hook\.(?:creat|updat|delet)|app\.oauth2\.(?:client|credentials)\.lifecycle|application\.(?:policy\.sign_on\.(?:rule|update)|user_membership\.(?:add|remove|change_username))|(?:user\.account|group)\.privilege\.revoke)</action>
     <description>Okta: $(srcuser) changed a user, an application or a policy: $(action).</description>
     <mitre><id>T1098</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="204228" level="10">
+    <if_sid>204220</if_sid>
+    <action type="pcre2">^system\.log_stream\.lifecycle\.(?:deactivate|delete|update)</action>
+    <description>Okta: $(srcuser) stopped or changed a log stream.</description>
+    <mitre><id>T1562.008</id></mitre>
+    <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
+  </rule>
+
+  <rule id="204229" level="5">
+    <if_sid>204220</if_sid>
+    <action type="pcre2">unauth_app_access_attempt|deny_access$|request\.blocked$|rate_limit\.violation$</action>
+    <throttle timeframe="3600">srcuser, action, srcip?</throttle>
+    <description>Okta: a request of $(srcuser) was denied: $(action).</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="204230" level="3">
+    <if_sid>204220</if_sid>
+    <action type="osmatch">^user.session.access_admin_app$|^user.mfa.factor.activate$|^user.account.update_password$|^user.account.unlock_by_admin$|^application.user_membership.show_password$</action>
+    <description>Okta: $(srcuser) opened the admin console or handled credentials: $(action).</description>
+    <mitre><id>T1098</id></mitre>
+  </rule>
+
+  <rule id="204231" level="2">
+    <if_sid>204220</if_sid>
+    <action type="osmatch">^system.push.send_factor_verify_push$</action>
+    <description>Okta: $(srcuser) got a push request.</description>
+  </rule>
+
+  <rule id="204232" level="10" frequency="5" timeframe="300">
+    <if_matched_sid>204231</if_matched_sid>
+    <same_srcuser />
+    <throttle timeframe="3600">srcuser</throttle>
+    <description>Okta: $(srcuser) got 5 push requests within five minutes.</description>
+    <mitre><id>T1621</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 </group>
 
 <group name="cloud,github,">
   <rule id="204240" level="1" accuracy="0" noalert="1">
     <decoded_as>json</decoded_as>
-    <regex type="pcre2">"integration": ?"github"|"_document_id"|"actor_location"|"actor": ?"[^"]*", ?"org"</regex>
+    <regex type="pcre2">"integration": ?"github"|"_document_id"|"actor_(?:location|id|ip)"|"actor": ?"[^"]*", ?"org"</regex>
     <alias name="action">github.action</alias>
     <alias name="srcip">github.actor_ip, actor_ip</alias>
     <alias name="srcuser">github.actor, actor</alias>
@@ -248,7 +349,7 @@
 
   <rule id="204241" level="9">
     <if_sid>204240</if_sid>
-    <action type="pcre2">^(?:protected_branch\.(?:destroy|policy_override)|repository_ruleset\.destroy|(?:org|business)\.disable_(?:two_factor|saml|oauth)|org\.saml_disabled|ip_allow_list\.disable|audit_log_streaming\.destroy|\w*(?:secret_scanning|dependabot|vulnerability_alerts)\w*\.(?:disable|bypass)|repo\.advanced_security_disabled)</action>
+    <action type="pcre2">^(?:protected_branch\.(?:destroy|policy_override)|repository_ruleset\.destroy|(?:org|business)\.disable_(?:two_factor|saml|oauth)|org\.saml_disabled|ip_allow_list\.disable|audit_log_streaming\.destroy|\w*(?:secret_scanning|dependabot|vulnerability_alerts)\w*\.(?:disable|bypass)|[\w.]*(?:advanced_security|codeql)\w*[._]disabled|environment\.remove_protection_rule|audit_log_streaming\.update)</action>
     <description>GitHub: $(srcuser) removed or bypassed a protection: $(action).</description>
     <mitre><id>T1562.001</id></mitre>
     <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
@@ -256,7 +357,7 @@
 
   <rule id="204242" level="8">
     <if_sid>204240</if_sid>
-    <action type="osmatch">^repo.destroy$|^repo.access$|^repo.transfer$|^repo.transfer_outgoing$|^org.delete$</action>
+    <action type="osmatch">^repo.destroy$|^repo.access$|^repo.transfer$|^repo.transfer_outgoing$|^org.delete$|^org.transfer$|^org.transfer_outgoing$|^repo.transfer_start$|^migration.create$</action>
     <description>GitHub: $(srcuser) deleted, moved or changed the visibility of a repository: $(action).</description>
     <mitre><id>T1567.001</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
@@ -264,7 +365,7 @@
 
   <rule id="204243" level="5">
     <if_sid>204240</if_sid>
-    <action type="pcre2">^(?:org|repo|team|business)\.(?:add|remove|update|invite)_(?:member|admin|outside_collaborator|repository)</action>
+    <action type="pcre2">^(?:org\w*|repo|team|business)\.(?:add|remove|update|invite)_(?:member|admin|outside_collaborator|repository|user|billing_manager|security_manager|permission|default_repository)|^team\.(?:destroy|promote|demote)|^(?:organization_)?role\.</action>
     <description>GitHub: $(srcuser) changed members or their rights: $(action).</description>
     <mitre><id>T1098</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
@@ -272,16 +373,32 @@
 
   <rule id="204244" level="5">
     <if_sid>204240</if_sid>
-    <action type="pcre2">^(?:(?:public_key|ip_allow_list_entry|hook|integration_installation|oauth_application)\.(?:create|config_changed)|org\.oauth_app_access_approved|\w+\.set_default_workflow_permissions|personal_access_token\.access_granted|(?:protected_branch|repository_ruleset)\.update|\w+\.(?:\w+_actions_secret|register_self_hosted_runner))</action>
+    <action type="pcre2">^(?:(?:public_key|ip_allow_list_entry|hook|integration_installation|oauth_application)\.(?:create|config_changed|destroy|delete|repositories_added|generate_client_secret)|org\.oauth_app_access_approved|\w+\.set_default_workflow_permissions|personal_access_token\.access_granted|(?:protected_branch|repository_ruleset)\.update(?!_name)|required_status_check\.destroy|private_repository_forking\.enable|ssh_certificate_\w+\.|\w+\.(?:update_saml|recovery_code)|\w+\.(?:\w+_actions_secret|register_self_hosted_runner))</action>
     <description>GitHub: $(srcuser) changed keys, secrets, hooks, applications or access rules: $(action).</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
 
   <rule id="204245" level="8">
     <if_sid>204240</if_sid>
-    <action type="osmatch">^secret_scanning_alert.create$</action>
+    <action type="osmatch">^secret_scanning_alert.create$|^secret_scanning_alert.public_leak$</action>
     <description>GitHub: $(srcuser) reported a leaked secret: $(action).</description>
     <mitre><id>T1552.001</id></mitre>
+  </rule>
+
+  <rule id="204246" level="3">
+    <if_sid>204240</if_sid>
+    <action type="pcre2">^repo\.(?:rename$|(?:un)?archived|update_default_branch|download_zip)|\.audit_log_\w*export$|\.delete_workflow_run$|_alert\.(?:dismiss|reopen)$</action>
+    <description>GitHub: $(srcuser) changed a repository, or exported or dismissed records: $(action).</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204247" level="9">
+    <if_sid>204243</if_sid>
+    <action type="pcre2">^(?:org|business)\.(?:add|update|invite)_</action>
+    <regex type="pcre2">"permission": ?"admin"|\.add_admin"</regex>
+    <description>GitHub: $(srcuser) made somebody an owner.</description>
+    <mitre><id>T1098.003</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
   </rule>
 </group>
 
@@ -318,14 +435,14 @@
 
   <rule id="204263" level="5">
     <if_sid>204260</if_sid>
-    <action type="osmatch">^New-InboxRule$|^Set-InboxRule$|^UpdateInboxRules$|^Set-Mailbox$|^New-TransportRule$|^Set-TransportRule$|^Add-MailboxPermission$|^Add-RecipientPermission$</action>
+    <action type="osmatch">^New-InboxRule$|^Set-InboxRule$|^UpdateInboxRules$|^Set-Mailbox$|^New-TransportRule$|^Set-TransportRule$|^Add-MailboxPermission$|^Add-RecipientPermission$|^Enable-InboxRule$|^Remove-TransportRule$|^Disable-TransportRule$|^Set-TransportConfig$|^Set-CASMailbox$|^New-InboundConnector$|^New-OutboundConnector$|^New-JournalRule$|^Add-MailboxFolderPermission$|^AddFolderPermissions$|^ModifyFolderPermissions$</action>
     <description>Microsoft 365: $(srcuser) changed a mailbox or a mail rule: $(action).</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
 
   <rule id="204264" level="9">
     <if_sid>204260</if_sid>
-    <action type="pcre2">^(?:Add (?:eligible )?member to role|Add-RoleGroupMember|Consent to application|Add service principal credentials|Add app role assignment to service|Add delegated permission grant|Set (?:domain authentication|federation settings))</action>
+    <action type="pcre2">^(?:Add (?:eligible )?member to role|Add-RoleGroupMember|New-ManagementRoleAssignment|Add OAuth2PermissionGrant|Update application.{1,8}Certificates and secrets|Add owner to (?:application|service)|Add partner|Consent to application|Add service principal credentials|Add app role assignment to service|Add delegated permission grant|Set (?:domain authentication|federation settings))</action>
     <description>Microsoft 365: $(srcuser) granted a role or access for an application: $(action).</description>
     <mitre><id>T1098.003</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
@@ -333,7 +450,7 @@
 
   <rule id="204265" level="9">
     <if_sid>204260</if_sid>
-    <action type="pcre2">^(?:Set-AdminAuditLogConfig|Set-MailboxAuditBypass|Disable Strong Authentication|Delete conditional access|(?:Remove|Disable)-(?:AntiPhish|MalwareFilter|Safe|Dlp))</action>
+    <action type="pcre2">^(?:Set-AdminAuditLogConfig|Set-MailboxAuditBypass|Disable Strong Authentication|Delete conditional access|(?:Remove|Disable)-(?:AntiPhish|MalwareFilter|Safe|Dlp|HostedContentFilter|Retention|UnifiedAuditLog|ProtectionAlert))</action>
     <description>Microsoft 365: $(srcuser) changed auditing or removed a protection: $(action).</description>
     <mitre><id>T1562.001</id></mitre>
     <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
@@ -341,7 +458,7 @@
 
   <rule id="204266" level="5">
     <if_sid>204260</if_sid>
-    <action type="pcre2">^(?:(?:Add|Delete) (?:user|application)|Reset user password|AnonymousLinkCreated|SiteCollectionAdminAdded|SearchExported)</action>
+    <action type="pcre2">^(?:(?:Add|Delete) (?:user|application)|Reset user password|AnonymousLinkCreated|SiteCollectionAdminAdded|SearchExported|SearchExportDownloaded|SearchStarted|New-ComplianceSearch|New-MailboxExportRequest|SharingPolicyChanged)</action>
     <description>Microsoft 365: $(srcuser) changed a user or an application, or shared data: $(action).</description>
     <mitre><id>T1098</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
@@ -349,16 +466,72 @@
 
   <rule id="204267" level="8">
     <if_sid>204260</if_sid>
-    <action type="osmatch">^FileMalwareDetected$|^AlertTriggered$|^TIMailData$|^DlpRuleMatch$|^MCAS_ALERT_</action>
+    <action type="osmatch">^FileMalwareDetected$|^AlertTriggered$|^TIMailData$|^DlpRuleMatch$|^MCAS_ALERT_|^AlertEntityGenerated$|^AtpDetection$|^TIUrlClickData$|^AirInvestigationData$</action>
     <description>Microsoft 365: $(srcuser) is named in a security alert: $(action).</description>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 
   <rule id="204268" level="10">
     <if_sid>204263</if_sid>
-    <match>ForwardTo|ForwardAsAttachmentTo|RedirectTo|ForwardingSmtpAddress|BlindCopyTo|DeleteMessage</match>
+    <match>ForwardTo|ForwardingAddress|RedirectMessageTo|ForwardAsAttachmentTo|RedirectTo|ForwardingSmtpAddress|BlindCopyTo|DeleteMessage</match>
     <description>Microsoft 365: $(srcuser) set a rule that forwards or deletes mail.</description>
     <mitre><id>T1114.003</id></mitre>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <!-- Only Entra ID names its operations in separate words. -->
+  <rule id="204269" level="4">
+    <if_sid>204260</if_sid>
+    <action type="pcre2">^(?:Add|Remove|Update|Delete|Hard Delete|Set|Disable|Enable|Verify|Restore) .*(?i:role|polic|domain|application|service principal|permission|account|named location|company|member (?:to|from) group)|security info|^Change user password</action>
+    <description>Microsoft 365: $(srcuser) changed the directory: $(action)</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="204270" level="5">
+    <if_sid>204260</if_sid>
+    <action type="pcre2">^(?:New|Set)-(?:AntiPhish|MalwareFilter|Safe(?:Links|Attachment)|Dlp|Hosted\w+Filter|TenantAllowBlock|Dkim|AcceptedDomain|RemoteDomain)</action>
+    <description>Microsoft 365: $(srcuser) changed a mail filter or a mail domain: $(action).</description>
+    <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204271" level="2">
+    <if_sid>204260</if_sid>
+    <action type="osmatch">^FileDownloaded$|^FileDeleted$|^FileRecycled$</action>
+    <description>Microsoft 365: $(srcuser) downloaded or deleted a file.</description>
+  </rule>
+
+  <rule id="204272" level="8" frequency="100" timeframe="300">
+    <if_matched_sid>204271</if_matched_sid>
+    <same_srcuser />
+    <throttle timeframe="3600">srcuser, action</throttle>
+    <description>Microsoft 365: $(srcuser) downloaded or deleted 100 files within five minutes.</description>
+    <mitre><id>T1530</id></mitre>
+  </rule>
+</group>
+
+<group name="cloud,ms-graph,">
+  <rule id="204280" level="1" accuracy="0" noalert="1">
+    <decoded_as>json</decoded_as>
+    <field name="integration" type="osmatch">^ms-graph$</field>
+    <alias name="signature">ms-graph.title, ms-graph.displayName, ms-graph.riskEventType</alias>
+    <alias name="severity">ms-graph.severity, ms-graph.riskLevel</alias>
+    <alias name="srcip">ms-graph.ipAddress</alias>
+    <alias name="dstuser">ms-graph.userPrincipalName</alias>
+    <description>Microsoft Graph: all events.</description>
+  </rule>
+
+  <rule id="204281" level="6">
+    <if_sid>204280</if_sid>
+    <field name="ms-graph.relationship" type="osmatch">^alerts$|^alerts_v2$|^incidents$|^riskDetections$</field>
+    <description>Microsoft Graph: a security alert: $(signature).</description>
+    <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204282" level="10">
+    <if_sid>204281</if_sid>
+    <field name="severity" type="osmatch">^high$</field>
+    <description>Microsoft Graph: a severe security alert: $(signature).</description>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 </group>

@@ -63,6 +63,16 @@
     <regex type="pcre2">(?i)\b(?:error|fatal|panic|failure|failed|denied|refused|corrupt(?:ed)?|out of memory|core dumped|emergency)\b</regex>
     <description>A program reports an error.</description>
   </rule>
+
+  <rule id="200840" level="6">
+    <if_sid>200829</if_sid>
+    <program_name>^auditd$</program_name>
+    <match>daemon is exiting|suspending logging|low on disk space|no space left|dropping event</match>
+    <throttle timeframe="3600" />
+    <description>auditd: the service ended or cannot store its records.</description>
+    <mitre><id>T1562.012</id></mitre>
+    <group>service_availability,</group>
+  </rule>
 </group>
 
 <!-- These rules count the events of all products that have no such rule of their own. -->
