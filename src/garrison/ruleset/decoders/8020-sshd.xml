@@ -13,28 +13,28 @@
 <decoder name="our-sshd-accepted">
   <parent>sshd</parent>
   <prematch type="pcre2">^Accepted </prematch>
-  <regex type="pcre2">^Accepted (\S+) for (.*) from (\S+) port (\d+)(?: ssh2(?:: .*)?)?\s*$</regex>
+  <regex type="pcre2">^Accepted (\S+) for (.*) from (?:::ffff:)?(\S+) port (\d+)(?: ssh2(?:: .*)?)?\s*$</regex>
   <order>method, dstuser, srcip, srcport</order>
 </decoder>
 
 <decoder name="our-sshd-failed-unknown">
   <parent>sshd</parent>
   <prematch type="pcre2">^Failed \S+ for (?:invalid|illegal) user </prematch>
-  <regex type="pcre2">^Failed (\S+) for (?:invalid|illegal) user (.*) from (\S+) port (\d+)(?: ssh2(?:: \S+ \S+)?)?\s*$</regex>
+  <regex type="pcre2">^Failed (\S+) for (?:invalid|illegal) user (.*) from (?:::ffff:)?(\S+) port (\d+)(?: ssh2(?:: \S+ \S+)?)?\s*$</regex>
   <order>method, srcuser, srcip, srcport</order>
 </decoder>
 
 <decoder name="our-sshd-failed">
   <parent>sshd</parent>
   <prematch type="pcre2">^Failed \S+ for </prematch>
-  <regex type="pcre2">^Failed (\S+) for (.*) from (\S+) port (\d+)(?: ssh2(?:: \S+ \S+)?)?\s*$</regex>
+  <regex type="pcre2">^Failed (\S+) for (.*) from (?:::ffff:)?(\S+) port (\d+)(?: ssh2(?:: \S+ \S+)?)?\s*$</regex>
   <order>method, dstuser, srcip, srcport</order>
 </decoder>
 
 <decoder name="our-sshd-unknown-user">
   <parent>sshd</parent>
   <prematch type="pcre2">^(?:Invalid|Illegal) user </prematch>
-  <regex type="pcre2">^(?:Invalid|Illegal) user (.*) from (\S+)(?: port (\d+))?\s*$</regex>
+  <regex type="pcre2">^(?:Invalid|Illegal) user (.*) from (?:::ffff:)?(\S+)(?: port (\d+))?\s*$</regex>
   <order>srcuser, srcip, srcport</order>
 </decoder>
 
@@ -49,14 +49,14 @@
 <decoder name="our-sshd-repeated-unknown">
   <parent>sshd</parent>
   <prematch type="pcre2">^message repeated \d+ times: \[ Failed \S+ for invalid user </prematch>
-  <regex type="pcre2">^message repeated (\d+) times: \[ Failed (\S+) for invalid user (.*) from (\S+) port (\d+)(?: ssh2)?\]\s*$</regex>
+  <regex type="pcre2">^message repeated (\d+) times: \[ Failed (\S+) for invalid user (.*) from (?:::ffff:)?(\S+) port (\d+)(?: ssh2)?\]\s*$</regex>
   <order>repeated, method, srcuser, srcip, srcport</order>
 </decoder>
 
 <decoder name="our-sshd-repeated">
   <parent>sshd</parent>
   <prematch type="pcre2">^message repeated \d+ times: \[ Failed \S+ for </prematch>
-  <regex type="pcre2">^message repeated (\d+) times: \[ Failed (\S+) for (.*) from (\S+) port (\d+)(?: ssh2)?\]\s*$</regex>
+  <regex type="pcre2">^message repeated (\d+) times: \[ Failed (\S+) for (.*) from (?:::ffff:)?(\S+) port (\d+)(?: ssh2)?\]\s*$</regex>
   <order>repeated, method, dstuser, srcip, srcport</order>
 </decoder>
 
@@ -77,7 +77,7 @@
 <decoder name="our-sshd-too-many-user">
   <parent>sshd</parent>
   <prematch type="pcre2">^error: maximum authentication attempts exceeded for </prematch>
-  <regex type="pcre2">^error: maximum authentication attempts exceeded for (?:invalid user )?(.*) from (\S+) port (\d+)(?: ssh2)?(?: \[preauth\])?\s*$</regex>
+  <regex type="pcre2">^error: maximum authentication attempts exceeded for (?:invalid user )?(.*) from (?:::ffff:)?(\S+) port (\d+)(?: ssh2)?(?: \[preauth\])?\s*$</regex>
   <order>srcuser, srcip, srcport</order>
 </decoder>
 
@@ -107,14 +107,14 @@
 <decoder name="our-sshd-disconnect-port">
   <parent>sshd</parent>
   <prematch type="pcre2">^(?:error: )?Received disconnect from \S+ port \d+:</prematch>
-  <regex type="pcre2">^(?:error: )?Received disconnect from (\S+) port (\d+):\d+: (.*?)(?: \[preauth\])?\s*$</regex>
+  <regex type="pcre2">^(?:error: )?Received disconnect from (?:::ffff:)?(\S+) port (\d+):\d+: (.*?)(?: \[preauth\])?\s*$</regex>
   <order>srcip, srcport, reason</order>
 </decoder>
 
 <decoder name="our-sshd-disconnect">
   <parent>sshd</parent>
   <prematch type="pcre2">^(?:error: )?Received disconnect from </prematch>
-  <regex type="pcre2">^(?:error: )?Received disconnect from (\S+): \d+: (.*?)(?: \[preauth\])?\s*$</regex>
+  <regex type="pcre2">^(?:error: )?Received disconnect from (?:::ffff:)?(\S+): \d+: (.*?)(?: \[preauth\])?\s*$</regex>
   <order>srcip, reason</order>
 </decoder>
 
@@ -149,28 +149,28 @@
 <decoder name="our-sshd-not-allowed">
   <parent>sshd</parent>
   <prematch type="pcre2">^User .+ from \S+ not allowed because </prematch>
-  <regex type="pcre2">^User (.+) from (\S+) not allowed because </regex>
+  <regex type="pcre2">^User (.+) from (?:::ffff:)?(\S+) not allowed because </regex>
   <order>srcuser, srcip</order>
 </decoder>
 
 <decoder name="our-sshd-root-refused">
   <parent>sshd</parent>
   <prematch type="pcre2">^ROOT LOGIN REFUSED FROM </prematch>
-  <regex type="pcre2">^ROOT LOGIN REFUSED FROM (\S+)(?: port (\d+))?(?: \[preauth\])?\s*$</regex>
+  <regex type="pcre2">^ROOT LOGIN REFUSED FROM (?:::ffff:)?(\S+)(?: port (\d+))?(?: \[preauth\])?\s*$</regex>
   <order>srcip, srcport</order>
 </decoder>
 
 <decoder name="our-sshd-refused">
   <parent>sshd</parent>
   <prematch type="pcre2">^refused connect from </prematch>
-  <regex type="pcre2">^refused connect from \S+ \((?:::ffff:)?([^)]+)\)|^refused connect from (\S+)</regex>
+  <regex type="pcre2">^refused connect from \S+ \((?:::ffff:)?([^)]+)\)|^refused connect from (?:::ffff:)?(\S+)</regex>
   <order>srcip, srcip</order>
 </decoder>
 
 <decoder name="our-sshd-keyboard">
   <parent>sshd</parent>
   <prematch type="pcre2">^error: PAM: </prematch>
-  <regex type="pcre2">^error: PAM: [^:]{1,80}? for (?:illegal user )?(.*) from (\S+)(?: via \S+)?\s*$</regex>
+  <regex type="pcre2">^error: PAM: [^:]{1,80}? for (?:illegal user )?(.*) from (?:::ffff:)?(\S+)(?: via \S+)?\s*$</regex>
   <order>dstuser, srcip</order>
 </decoder>
 
@@ -205,14 +205,14 @@
 <decoder name="our-sshd-crashed">
   <parent>sshd</parent>
   <prematch type="pcre2">^error: session process </prematch>
-  <regex type="pcre2">^error: session process \d+ for connection from (\S+) to </regex>
+  <regex type="pcre2">^error: session process \d+ for connection from (?:::ffff:)?(\S+) to </regex>
   <order>srcip</order>
 </decoder>
 
 <decoder name="our-sshd-step">
   <parent>sshd</parent>
   <prematch type="pcre2">^(?:Partial |Postponed |Starting session: |Close session: |administratively prohibited )</prematch>
-  <regex type="pcre2">^.*? (?:for(?: invalid user)?|user) (.*) from (\S+) port (\d+)(?: id \d+| ssh2(?:: \S+ \S+)?)?(?: \[preauth\])?\s*$</regex>
+  <regex type="pcre2">^.*? (?:for(?: invalid user)?|user) (.*) from (?:::ffff:)?(\S+) port (\d+)(?: id \d+| ssh2(?:: \S+ \S+)?)?(?: \[preauth\])?\s*$</regex>
   <order>dstuser, srcip, srcport</order>
 </decoder>
 

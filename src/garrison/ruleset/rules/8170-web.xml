@@ -244,6 +244,14 @@
     </mitre>
     <group>attack,web_shell,web_attack_success,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
+
+  <!-- Browsers open spare connections and let them time out. -->
+  <rule id="201025" level="2">
+    <if_sid>201020</if_sid>
+    <id>^408$</id>
+    <url type="pcre2">^-?$</url>
+    <description>Web access: $(srcip) opened a connection and sent no request.</description>
+  </rule>
 </group>
 
 <group name="web,apache,">

@@ -829,7 +829,7 @@
 
   <rule id="204402" level="3">
     <if_sid>204400</if_sid>
-    <id>^LOGIN_SUCCESS$</id>
+    <id>^LOGIN_SUCCESS$|^AUTH_PASSED$</id>
     <throttle timeframe="3600">dstuser, srcip?</throttle>
     <description>Cisco IOS: $(dstuser) logged in.</description>
     <mitre><id>T1078</id></mitre>
@@ -845,7 +845,7 @@
 
   <rule id="204404" level="5">
     <if_sid>204400</if_sid>
-    <id type="pcre2">AUTH_?FAIL|BADAUTH|USER_LOCKED|QUIET_MODE_ON|VIOLATION|_DENY$|ERR_DISABLE|^FAIL$</id>
+    <id type="pcre2">AUTH_?FAIL|BADAUTH|USER_LOCKED|QUIET_MODE_ON|VIOLATION|STCKYARPOVR|_DENY$|ERR_DISABLE|^FAIL$</id>
     <throttle timeframe="3600">id, srcip?</throttle>
     <description>Cisco IOS: access was refused: $(message)</description>
     <group>access_denied,pci_dss_10.2.4,</group>
