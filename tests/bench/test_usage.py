@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -24,6 +25,12 @@ def test_use_is_the_difference_and_newcomers_count_whole() -> None:
     assert [(use.pid, use.cpu_s) for use in uses] == [(1, 2.5), (3, 0.5), (4, 1.0)]
     assert cpu_seconds(uses) == 4.0
     assert memory_bytes(after) == 3000
+
+
+def test_ended_children_count_from_the_first_reading_on() -> None:
+    before = {1: replace(reading(1, 5.0), ended_cpu_s=2.0), 2: reading(2, 1.0, "sealer")}
+    after = {1: replace(reading(1, 6.0), ended_cpu_s=7.0)}
+    assert [(use.name, use.cpu_s) for use in used(before, after)] == [("node", 1.0), ("ended processes", 4.0)]
 
 
 def test_all_descendants_are_included() -> None:
@@ -62,4 +69,4 @@ def test_a_real_process_with_its_child_is_read(tmp_path: Path) -> None:
     finally:
         parent.communicate(b"\n", timeout=60)
     assert read_usage([parent.pid]) == {}
-    assert os.getpid() in read_usage([os.getpid()])
+    assert read_usage([os.getpid()])[os.getpid()].ended_cpu_s >= os.times().children_user

@@ -14,11 +14,13 @@ class UsageReading:
     name: str
     cpu_s: float
     pss_bytes: int
+    ended_cpu_s: float = 0.0
+    """The CPU seconds of its ended descendants."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProcessUsage:
-    """One process between two readings. A new process counts from its start; an ended one is missing."""
+    """One process between two readings. A new process counts from its start."""
 
     pid: int
     name: str
@@ -27,7 +29,7 @@ class ProcessUsage:
 
 
 def used(before: Mapping[int, UsageReading], after: Mapping[int, UsageReading]) -> tuple[ProcessUsage, ...]:
-    """Return the use of each current process since `before`."""
+    """Return the use of each current process since `before`, and one row for all ended ones, such as sealers."""
     found = []
     for pid, now in sorted(after.items()):
         then = before.get(pid)
@@ -35,7 +37,14 @@ def used(before: Mapping[int, UsageReading], after: Mapping[int, UsageReading]) 
         found.append(
             ProcessUsage(pid=pid, name=now.name, cpu_s=max(0.0, now.cpu_s - since), pss_bytes=now.pss_bytes)
         )
+    ended_s = round(_total_s(after) - _total_s(before) - cpu_seconds(found), 3)
+    if ended_s > 0:
+        found.append(ProcessUsage(pid=0, name="ended processes", cpu_s=ended_s, pss_bytes=0))
     return tuple(found)
+
+
+def _total_s(readings: Mapping[int, UsageReading]) -> float:
+    return sum(each.cpu_s + each.ended_cpu_s for each in readings.values())
 
 
 def cpu_seconds(uses: Sequence[ProcessUsage]) -> float:

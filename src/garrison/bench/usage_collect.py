@@ -73,5 +73,9 @@ def _read(pid: int) -> UsageReading | None:
         return None
     cpu_s = (int(fields[11]) + int(fields[12])) / _TICKS
     return UsageReading(
-        pid=pid, name=short_name(words), cpu_s=cpu_s, pss_bytes=int(pss.split()[1]) * 1024 if pss else 0
+        pid=pid,
+        name=short_name(words),
+        cpu_s=cpu_s,
+        pss_bytes=int(pss.split()[1]) * 1024 if pss else 0,
+        ended_cpu_s=(int(fields[13]) + int(fields[14])) / _TICKS,
     )
