@@ -49,7 +49,7 @@ def test_many_waiting_agents_cause_few_checkpoints() -> None:
         host.perform.side_effect = lambda *_: intake._scheduler.spend(1_000_000)  # one agent in each round
         noted.checkpoint.side_effect = lambda _: served.append(host.perform.call_count)
         for _ in range(64):
-            intake.continue_later(Mock())
+            intake.continue_later(Mock(session=Mock(step_messages=1, step_bytes=1)))
         await until(lambda: host.perform.call_count == 64)
         assert served == [32, 48, 56, 60, 62, 63, 64]
 

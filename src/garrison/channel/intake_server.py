@@ -155,10 +155,13 @@ class EventIntake:
     def _run_round(self) -> None:
         self._is_round_scheduled = False
         self._scheduler.begin()
+        now, at = self._host.now(), self._host.at()
         while (peer := self._scheduler.next()) is not None:
             self._turns_since_checkpoint += 1
             if peer not in self.paused:
-                self._host.perform(peer, peer.session.go_on(self._host.now(), self._host.at()))
+                effects = peer.session.go_on(now, at)
+                self._scheduler.spend_step(peer.session.step_messages, peer.session.step_bytes)
+                self._host.perform(peer, effects)
         # A checkpoint visits every waiting peer. One in each round would take the time that an overloaded node lacks.
         if self._turns_since_checkpoint >= len(self._scheduler):
             self.checkpoint()

@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
+import pytest
+
 from garrison.channel.protocol.session import MAX_STEP_MESSAGES
-from garrison.ground.limits.scheduler import MAX_EVENTS, MIN_TURN, FairScheduler
+from garrison.ground.limits.scheduler import MAX_EVENTS, FairScheduler
 from garrison.registry.model import Agent
 from garrison.wire import control
 from tests.channel.lab import Node, running, scene
@@ -28,17 +30,30 @@ def test_a_round_is_spent_and_the_next_begins_anew() -> None:
     assert [turns.next(), turns.next(), turns.next()] == ["a", "c", None]
 
 
-def test_a_turn_counts_even_without_events_and_each_has_one() -> None:
-    turns: FairScheduler[int] = FairScheduler(maximum=3 * MIN_TURN)
-    for peer in range(5):
+@pytest.mark.parametrize(
+    ("messages", "events", "size_bytes", "served"),
+    [(1, 1, 400, 256), (MAX_STEP_MESSAGES, 0, 400, 4), (1, 1, 65_000, 8)],
+    ids=["one line", "no events", "long message"],
+)
+def test_a_turn_serves_peers_by_their_work(messages: int, events: int, size_bytes: int, served: int) -> None:
+    """Turns of few single lines would be so costly that a node that once fell behind stayed behind."""
+    turns: FairScheduler[int] = FairScheduler()
+    for peer in range(1000):
         turns.wait(peer)
     turns.begin()
-    assert [turns.next() for _ in range(4)] == [0, 1, 2, None]
-    assert len(turns) == 2 and 3 in turns
+    while turns.next() is not None:
+        turns.spend_step(messages, size_bytes)
+        turns.spend(events)
+    assert len(turns) == 1000 - served and served in turns
+
+
+def test_each_peer_has_one_step_in_a_turn() -> None:
+    turns: FairScheduler[int] = FairScheduler()
+    turns.wait(3)
+    turns.wait(4)
     turns.begin()
-    found = turns.next()
-    assert found == 3
-    turns.wait(found)
+    assert turns.next() == 3
+    turns.wait(3)
     assert [turns.next(), turns.next()] == [4, None]
 
 

@@ -17,6 +17,7 @@ from __future__ import annotations
 import logging
 from dataclasses import dataclass, field
 from enum import Enum, auto
+from typing import Final
 
 from garrison.channel.protocol import presence, refusals
 from garrison.channel.protocol.effects import (
@@ -44,20 +45,20 @@ from garrison.wire.agent_message import ById, ChannelKey, CipherMethod, ClearPin
 from garrison.wire.counters import Counters, CounterVerdict
 from garrison.wire.keepalive import Keepalive
 
-MAX_UNKNOWN_BYTES = 32 * 1024
+MAX_UNKNOWN_BYTES: Final = 32 * 1024
 """Data that waits for a peer whose agent is not known. A hello has 300 bytes. Half of it may refuse agents that send more
 before the answer; twice doubles the memory that a peer without a key can take."""
 
-MAX_WAITING_BYTES = 512 * 1024
+MAX_WAITING_BYTES: Final = 512 * 1024
 """Data of an agent that waits while other nodes are asked. Half of it ends connections of busy agents; twice needs more
 memory while the engine is slow."""
 
-MAX_STEP_MESSAGES = 128
-MAX_STEP_BYTES = 256 * 1024
+MAX_STEP_MESSAGES: Final = 128
+MAX_STEP_BYTES: Final = 256 * 1024
 """One call processes at most this much, which takes some milliseconds with analysis. Half of it costs more time for
 scheduling; twice delays the other peers."""
 
-ELSEWHERE = "another node or process of this cluster"
+ELSEWHERE: Final = "another node or process of this cluster"
 
 
 class _Waiting(Enum):
@@ -92,7 +93,9 @@ class ChannelSession:
     _first: int = field(default=0, init=False)
     """Index of the first message in `_backlog` that is not processed."""
     _queued_bytes: int = field(default=0, init=False)
-    _spent_bytes: int = field(default=0, init=False)
+    step_messages: int = field(default=0, init=False)
+    step_bytes: int = field(default=0, init=False)
+    """The work of the last step: its messages, and their size after decompression."""
     _waiting: _Waiting = field(default=_Waiting.NOTHING, init=False)
     _held: tuple[bytes, OpenedMessage | None] | None = field(default=None, init=False)
     """The message that is processed after the driver's answer."""
@@ -180,14 +183,15 @@ class ChannelSession:
         effects: list[Effect] = []
         backlog, place = self._backlog, self._first
         last = min(len(backlog), place + MAX_STEP_MESSAGES)
-        self._spent_bytes = 0
+        self.step_messages = self.step_bytes = 0
         while (
             place < last
             and self._waiting is _Waiting.NOTHING
-            and self._spent_bytes < MAX_STEP_BYTES
+            and self.step_bytes < MAX_STEP_BYTES
             and not self.closed
         ):
             self._first = place = place + 1
+            self.step_messages += 1
             effects += self._read_envelope(backlog[place - 1], now, at)
         effects += self.messages.take_events()
         if self.closed or place >= len(backlog):
@@ -328,7 +332,7 @@ class ChannelSession:
         if self._rules.verify_counters and verdict is not CounterVerdict.ACCEPT:
             lines = refusals.old_counters(agent, self._source, opened, self.counters, verdict)
             return self._end(*lines, is_undecrypted=True)
-        self._spent_bytes += len(opened.message)
+        self.step_bytes += len(opened.message)
         self.counters = opened.counters
         self.agent = agent
         self.method = opened.method

@@ -17,9 +17,9 @@ MAX_EVENTS = 512
 """Some tens of milliseconds with analysis. Halving it costs more time for scheduling; doubling it delays everything
 else."""
 
-MIN_TURN = 32
-"""Each peer counts as at least this many events, because a few large messages take as long. Halving it allows longer
-turns; doubling it serves fewer peers in a turn."""
+EVENT_BYTES = 1024
+"""This much text counts as one more event, because large messages take longer. Halving it serves fewer peers in a turn;
+doubling it allows longer turns."""
 
 MAX_WAITING = 2048
 """Halving it makes long turns more frequent when a large fleet sends at once; doubling it needs more memory then."""
@@ -53,6 +53,10 @@ class FairScheduler(Generic[P]):
         """Counts processed events."""
         self._spent += events
 
+    def spend_step(self, messages: int, size_bytes: int) -> None:
+        """Counts the decrypted messages of a waiting peer, because they take time also if they are no events."""
+        self._spent += messages + size_bytes // EVENT_BYTES
+
     def wait(self, peer: P) -> None:
         """Queues a peer whose data is not yet processed."""
         self._waiting.setdefault(peer)
@@ -66,7 +70,6 @@ class FairScheduler(Generic[P]):
         if self._spent >= self._maximum or not self._turns or not self._waiting:
             return None
         self._turns -= 1
-        self._spent += MIN_TURN
         return self._waiting.popitem(last=False)[0]
 
     def leave(self, peer: P) -> None:
