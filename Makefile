@@ -82,7 +82,8 @@ compiled: .venv/.installed
 test-compiled: .venv/.installed
 	@$(PYTHON) scripts/compiled_form.py
 	@GARRISON_FORM=compiled PYTHONPATH=$(CURDIR)/build/compiled $(PYTHON) -m pytest -o pythonpath=. \
-	  -n 2 --dist loadfile tests/analysis tests/alerts tests/ruleset tests/sigma tests/benchmarks
+	  -n 2 --dist loadfile tests/analysis tests/alerts tests/ruleset tests/sigma tests/benchmarks \
+	  tests/wire tests/channel/protocol tests/pipeline
 
 bench-compiled: .venv/.installed
 	@$(PYTHON) scripts/compiled_form.py

@@ -155,9 +155,7 @@ def _alone(analyzer: Analyzer, outputs: AlertSink, logs: list[bytes], rounds: in
         verdicts = [analyzer.analyze(arrival) for arrival in arrivals]
         judged.append(time.process_time() - before)
         before = time.process_time()
-        for verdict in verdicts:
-            if verdict is not None:
-                outputs.write(verdict)
+        outputs.write([(verdict, b"") for verdict in verdicts if verdict is not None])
         written.append(time.process_time() - before)
     for name, seconds in (("analysis", judged), ("outputs' write", written)):
         print(f"  {name}: {1e6 * min(seconds) / len(logs):.1f} us")

@@ -24,15 +24,15 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 ROOT = Path(__file__).resolve().parents[1]
 HOT = {
-    "alerts": "data_shape event_spool labels line record render",
+    "alerts": "batch data_shape event_spool json_text labels line record render",
     "analysis": "child_index correlation event memory program run state trace window",
-    "analysis/decoders": "cjson decode fields plugins predecode",
+    "analysis/decoders": "cjson decode fields header_forms plugins predecode",
     "analysis/modules": "windows_event",
     "analysis/patterns": """combined_search languages linear osmatch osregex_translation pattern
         pcre2_matcher pcre2_pattern prefilter regex_pattern work_limit""",
     "analysis/rules": "conditions description index",
     "analysis/sigma": "conditions index record run windows_records",
-    "channel/protocol": "effects session",
+    "channel/protocol": "effects message_reader session",
     "ground": "osregex",
     "ground/limits": "scheduler",
     "wire": "agent_frame agent_message counters event_line",
@@ -46,13 +46,13 @@ BUILD = """
 import sys
 from mypyc.build import mypycify
 from setuptools import setup
-setup(
-    name="garrison", packages=[], script_args=["build_ext", "--inplace"],
-    ext_modules=mypycify(
-        ["--python-version", "{}.{}".format(*sys.version_info), *sys.argv[2:]],
-        group_name="garrison", opt_level=sys.argv[1],
-    ),
+modules = mypycify(
+    ["--python-version", "{}.{}".format(*sys.version_info), *sys.argv[2:]],
+    group_name="garrison", opt_level=sys.argv[1],
 )
+for module in modules:  # lets the C compiler inline functions, and call Python without a jump table
+    module.extra_compile_args = [*module.extra_compile_args, "-fno-semantic-interposition", "-fno-plt"]
+setup(name="garrison", packages=[], script_args=["build_ext", "--inplace"], ext_modules=modules)
 """
 
 

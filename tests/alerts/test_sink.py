@@ -47,7 +47,7 @@ class Stage:
 
     def write(self, subject: Verdict | None = None, *, log: bytes = b"hello") -> None:
         at = self.clock.now().timestamp()
-        self.sink.write(subject or verdict(event(at=at, full_log=log)))
+        self.sink.write([(subject or verdict(event(at=at, full_log=log)), b"")])
 
     def lines(self, name: str) -> list[Any]:
         return [json.loads(line) for line in (self.logs / name).read_bytes().splitlines()]
@@ -137,9 +137,9 @@ def test_which_verdicts_go_where(tmp_path: Path) -> None:
 
 def test_write_gives_the_line_of_the_alert(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
-        alert = stage.sink.write(verdict())
+        (alert,) = stage.sink.write([(verdict(), b"")])
         assert alert is not None and json.loads(alert)["rule"]["id"] == "200101"
-        assert stage.sink.write(Verdict(event=event())) is None
+        assert stage.sink.write([(Verdict(event=event()), b"")]) == [None]
 
     play(tmp_path, story)
 
@@ -209,7 +209,7 @@ def test_midnight_is_local(tmp_path: Path) -> None:
             zone=timezone(timedelta(hours=9)),
             offload=inline,
         )
-        sink.write(verdict(event(at=clock.now().timestamp())))
+        sink.write([(verdict(event(at=clock.now().timestamp())), b"")])
         await sink.flush()
 
     asyncio.run(run())
@@ -350,7 +350,7 @@ def test_a_disk_that_hangs_until_the_end_delays_nothing_and_loses_nothing(
         if is_hanging:
             hangs.clear()
         for log in logs:
-            sink.write(verdict(event(at=SystemClock().now().timestamp(), full_log=log)))
+            sink.write([(verdict(event(at=SystemClock().now().timestamp(), full_log=log)), b"")])
             await asyncio.sleep(0.002)
         stop.set()
         await asyncio.wait_for(running, 60)
@@ -438,7 +438,7 @@ def test_everything_in_real_threads(tmp_path: Path) -> None:
         stop = Stop()
         running = start(sink.run(stop), name="sink")
         for count in range(2000):
-            sink.write(verdict(event(full_log=b"%d" % count)))
+            sink.write([(verdict(event(full_log=b"%d" % count)), b"")])
             if count % 50 == 0:
                 await sink.room()
                 await asyncio.sleep(0)

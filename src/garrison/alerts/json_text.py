@@ -10,12 +10,12 @@ Such texts are `bytes`, or `str` with `surrogateescape`.
 from __future__ import annotations
 
 import re
-from typing import Any
+from typing import Any, Final
 
 import orjson
 
-_ESCAPED = re.compile(rb'[\x00-\x1f"\\]')
-_SHORT = {
+_ESCAPED: Final = re.compile(rb'[\x00-\x1f"\\]')
+_SHORT: Final = {
     b'"': b'\\"',
     b"\\": b"\\\\",
     b"\b": b"\\b",
@@ -26,6 +26,29 @@ _SHORT = {
 }
 
 
+def table_keeping(kept: bytes) -> bytes:
+    """Return a table for `translate` that changes every other byte. No search for such bytes is as fast."""
+    return bytes([byte if byte in kept else byte ^ 1 for byte in range(256)])
+
+
+PRINTABLE_ASCII: Final = bytes(range(0x20, 0x7F))
+_KEEPS_UNESCAPED: Final = table_keeping(_ESCAPED.sub(b"", PRINTABLE_ASCII))
+_dumps: Final = orjson.dumps
+
+MAX_CHECKED_BYTES: Final = 256
+"""Longer texts go to orjson at once. Half calls it for more plain lines; twice reads more JSON logs two times."""
+
+
+def escaped(text: bytes) -> bytes:
+    """Return the JSON string of `text` without its quotes."""
+    if len(text) <= MAX_CHECKED_BYTES and text.translate(_KEEPS_UNESCAPED) == text:
+        return text
+    try:
+        return _dumps(text.decode())[1:-1]
+    except UnicodeDecodeError:
+        return _text(text)[1:-1]
+
+
 def encode_json(value: Any) -> bytes:
     """Return `value` as JSON without spaces and without a newline."""
     try:
@@ -34,8 +57,11 @@ def encode_json(value: Any) -> bytes:
         return encode_foreign(value)
 
 
-class _Raw(bytes):
+class _Raw:
     """Output that is already encoded."""
+
+    def __init__(self, text: bytes) -> None:
+        self.text = text
 
 
 def encode_foreign(value: Any) -> bytes:
@@ -45,7 +71,7 @@ def encode_foreign(value: Any) -> bytes:
     while waiting:
         item = waiting.pop()
         if isinstance(item, _Raw):
-            pieces.append(item)
+            pieces.append(item.text)
         elif isinstance(item, str | bytes):
             pieces.append(_text(item))
         elif isinstance(item, dict):

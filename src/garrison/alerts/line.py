@@ -5,45 +5,44 @@
 
 Repeated parts are cached as encoded bytes: the time of a second, a rule without description and counter, an agent, a
 decoder. Some rare events are encoded by `record` instead: file integrity, agentless hosts, events with their own
-compliance data, invalid UTF-8. Both ways give the same bytes, which a test checks.
+compliance data, invalid UTF-8 in names. Both ways give the same bytes, which a test checks.
 Source: spec/analysis.md 14.
 """
 
 from __future__ import annotations
 
-from typing import TypeVar
+from typing import Final, TypeVar
 
 import orjson
 
 from garrison.alerts import record
 from garrison.alerts.data_shape import DataShapes
-from garrison.alerts.json_text import encode_json
+from garrison.alerts.json_text import encode_json, escaped
 from garrison.alerts.labels import Labels
 from garrison.alerts.record import Context
 from garrison.analysis.decoders.predecode import shown_hostname
 from garrison.analysis.event import LOCAL_AGENT, DecoderInfo, Event, RuleInfo, Verdict
 
-LINE_END = b"\n"
+LINE_END: Final = b"\n"
 MAX_CACHED = 20_000
 """Entries of each cache, which is emptied when it is full. Half empties it more often on a node with many agents; twice
 takes more memory."""
-MAX_AGENT_BYTES = 2_048
+MAX_AGENT_BYTES: Final = 2_048
 """Longer agent objects are not cached. Half encodes more of them each time; twice lets the cache take more memory."""
 
-_DESCRIPTION = "\ufdd0 description"
-_COUNTER = 4_611_686_018_427_387_847
+_DESCRIPTION: Final = "\ufdd0 description"
+_COUNTER: Final = 4_611_686_018_427_387_847
 _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
 
-_NO_EVENT = Event(
+_NO_EVENT: Final = Event(
     at=0.0, queue="1", agent_id=LOCAL_AGENT, location=b"", hostname=b"", full_log=b"", log=b"", size=0
 )
 
-_QUOTE = b'"'
-_DIGITS = [b"%03d" % number for number in range(1_000)]
-_ENCODED_NUL = b"\\u0000"
+_QUOTE: Final = b'"'
+_DIGITS: Final = [b"%03d" % number for number in range(1_000)]
 
-_dumps = orjson.dumps
+_dumps: Final = orjson.dumps
 
 
 class AlertLines:
@@ -51,7 +50,7 @@ class AlertLines:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._current_second = -1
+        self._at, self._start = -1.0, b""
         self._time = (b"", b"")
         self._rules: dict[RuleInfo, tuple[bytes, bytes, bytes | None]] = {}
         self._agents: dict[tuple[bytes, bytes, bytes, str | None, Labels | None], bytes] = {}
@@ -96,32 +95,37 @@ class AlertLines:
         event = verdict.event
         if event.extra is not None or (event.agent_id == LOCAL_AGENT and event.location.startswith(b"(")):
             return None
-        line_builder = LineBuilder(self._timestamp(event.at))
+        pieces = [self._timestamp(event.at)]
         if rule_info is not None:
             if record.names_compliance(verdict, rule_info):
                 return None
             head, middle, tail = self._rule(rule_info)
-            line_builder.add(head, verdict.description)
-            line_builder.glue += middle if tail is None else b"%s%d%s" % (middle, verdict.fired_times, tail)
-        line_builder.glue += b"".join((self._agent(verdict), self._manager, alert_id.encode(), self._cluster))
+            _add_text(pieces, head, verdict.description)
+            pieces.append(middle)
+            if tail is not None:
+                pieces.append(str(verdict.fired_times).encode())
+                pieces.append(tail)
+        pieces += (self._agent(verdict), self._manager, alert_id.encode(), self._cluster)
         if len(verdict.previous) > 1 and verdict.previous[1]:
-            line_builder.add(b',"previous_output":"', b"\n".join(verdict.previous))
+            _add_text(pieces, b',"previous_output":"', b"\n".join(verdict.previous))
         if shows_log:
-            line_builder.add(b',"full_log":"', event.full_log)
+            _add_text(pieces, b',"full_log":"', event.full_log)
         is_first = event.program_name is not None or event.timestamp is not None
         if is_first:
-            _add_header(line_builder, event)
-        line_builder.glue += self._decoder(event.decoder)
+            _add_header(pieces, event)
+        pieces.append(self._decoder(event.decoder))
         if verdict.previous_log is not None:
-            line_builder.add(b',"previous_log":"', verdict.previous_log)
+            _add_text(pieces, b',"previous_log":"', verdict.previous_log)
         if event.static or event.dynamic:
-            self._add_data(line_builder, event)
+            self._add_data(pieces, event)
         if not is_first:
-            _add_header(line_builder, event)
-        line_builder.add(b',"location":"', record.location_without_agent(event))
-        return line_builder.line()
+            _add_header(pieces, event)
+        _add_text(pieces, b',"location":"', record.location_without_agent(event))
+        pieces.append(b"}\n")
+        return b"".join(pieces)
 
-    def _add_data(self, line_builder: LineBuilder, event: Event) -> None:
+    def _add_data(self, pieces: list[bytes], event: Event) -> None:
+        """Add `data`. Dynamic fields that contain a JSON array are written as arrays, without quotes."""
         static = event.static
         names: list[bytes] = []
         values = list(static.values())
@@ -130,16 +134,32 @@ class AlertLines:
                 names.append(name)
                 values.append(value)
         shape = self._shapes.of((tuple(static), tuple(names)))
-        if shape.order:
-            line_builder.add_data(shape.pieces, [values[place] for place in shape.order], len(static))
+        if not shape.order:
+            return
+        pieces.append(b',"data":')
+        before = shape.pieces[0]
+        for at, place in enumerate(shape.order):
+            value, after = values[place], shape.pieces[at + 1]
+            may_be_array = value.startswith(b"[") and place >= len(static)
+            if may_be_array and (array := record.json_array(value.decode())) is not None:
+                pieces.append(before[:-1])
+                pieces.append(_dumps(array))
+                before = after[1:]
+            else:
+                pieces.append(before)
+                pieces.append(escaped(value))
+                before = after
+        pieces.append(before)
 
     def _timestamp(self, at: float) -> bytes:
-        second = int(at)
-        if second != self._current_second:
-            text = record.local_time(second).encode()
-            self._current_second, self._time = second, (b'{"timestamp":"' + text[:20], text[23:] + b'"')
-        begin, end = self._time
-        return begin + _DIGITS[record.milliseconds(at)] + end
+        """Return the start of a line. The events of one batch have the same time."""
+        if at != self._at:
+            if int(at) != int(self._at):
+                text = record.local_time(int(at)).encode()
+                self._time = b'{"timestamp":"' + text[:20], text[23:] + b'"'
+            begin, end = self._time
+            self._at, self._start = at, begin + _DIGITS[record.milliseconds(at)] + end
+        return self._start
 
     def _rule(self, rule_info: RuleInfo) -> tuple[bytes, bytes, bytes | None]:
         """Return the parts before the description, before the counter, and after it; None as last part without a
@@ -171,79 +191,28 @@ class AlertLines:
         return found[1]
 
 
-class LineBuilder:
-    """Builds a line from encoded parts and texts in turn. It is fast because it encodes all texts at once.
-
-    `glue` holds the encoded parts since the last text.
-    """
-
-    __slots__ = ("_data_begin", "_data_end", "_pieces", "_texts", "glue")
-
-    def __init__(self, begin: bytes) -> None:
-        self.glue = begin
-        self._pieces: list[bytes] = []
-        self._texts: list[bytes] = []
-        self._data_begin = self._data_end = 0
-
-    def add(self, before: bytes, text: bytes) -> None:
-        """Add `text` in quotes; `before` contains the opening one."""
-        self._pieces.append(self.glue + before)
-        self._texts.append(text)
-        self.glue = _QUOTE
-
-    def add_data(self, between: list[bytes], values: list[bytes], plain: int) -> None:
-        """Add one or more values with the pieces of their template. Values after the first `plain` ones can be arrays."""
-        pieces, texts = self._pieces, self._texts
-        self._data_begin = len(texts) + plain
-        place = len(pieces)
-        pieces += between
-        pieces[place] = self.glue + b',"data":' + pieces[place]
-        self.glue = pieces.pop()
-        texts += values
-        self._data_end = len(texts)
-
-    def line(self) -> bytes:
-        """Return the complete line. Raises `UnicodeError` or `TypeError` for invalid UTF-8."""
-        pieces = self._pieces
-        pieces.append(self.glue + b"}\n")
-        joined = b"\0".join(self._texts)
-        texts = _dumps(joined.decode())[1:-1].split(_ENCODED_NUL)
-        if len(texts) != len(self._texts):  # a text contains a NUL character
-            texts = [_dumps(text.decode())[1:-1] for text in self._texts]
-        if b"\0[" in joined:
-            self._put_arrays(texts)
-        whole = [b""] * (2 * len(texts) + 1)
-        whole[0::2] = pieces
-        whole[1::2] = texts
-        return b"".join(whole)
-
-    def _put_arrays(self, texts: list[bytes]) -> None:
-        """Write fields that contain a JSON array as arrays, without quotes."""
-        for place in range(self._data_begin, self._data_end):
-            text = self._texts[place]
-            if text.startswith(b"["):
-                array = record.json_array(text.decode())
-                if array is not None:
-                    texts[place] = _dumps(array)
-                    self._pieces[place] = self._pieces[place][:-1]
-                    self._pieces[place + 1] = self._pieces[place + 1][1:]
+def _add_text(pieces: list[bytes], before: bytes, text: bytes) -> None:
+    """Add `text` in quotes; `before` contains the opening one."""
+    pieces.append(before)
+    pieces.append(escaped(text))
+    pieces.append(_QUOTE)
 
 
-def _add_header(line_builder: LineBuilder, event: Event) -> None:
+def _add_header(pieces: list[bytes], event: Event) -> None:
     """Add `predecoder` if it has any member."""
     before = b',"predecoder":{"'
     if event.program_name is not None:
-        line_builder.add(before + b'program_name":"', event.program_name)
+        _add_text(pieces, before + b'program_name":"', event.program_name)
         before = b',"'
     if event.timestamp is not None:
-        line_builder.add(before + b'timestamp":"', event.timestamp)
+        _add_text(pieces, before + b'timestamp":"', event.timestamp)
         before = b',"'
     hostname = shown_hostname(event.full_log, event.header_host)
     if hostname is not None:
-        line_builder.add(before + b'hostname":"', hostname)
+        _add_text(pieces, before + b'hostname":"', hostname)
         before = b',"'
     if before == b',"':
-        line_builder.glue = b'"}'
+        pieces.append(b"}")
 
 
 def _keep(table: dict[_Key, _Value], key: _Key, value: _Value) -> _Value:

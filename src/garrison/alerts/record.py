@@ -194,7 +194,7 @@ def names_compliance(verdict: Verdict, rule_info: RuleInfo) -> bool:
     decoder = verdict.event.decoder
     is_assessment = decoder is not None and decoder.name == b"sca"
     return is_assessment or (
-        b"rootcheck" in rule_info.groups and b"rootcheck" in rule_info.groups.split(b",")
+        rule_info.groups.find(b"rootcheck") >= 0 and b"rootcheck" in rule_info.groups.split(b",")
     )
 
 
@@ -311,11 +311,11 @@ def json_array(text: str) -> list[Any] | None:
     if not text.rstrip(" \t\r\n").endswith("]"):
         return None
     try:
-        # orjson reads numbers differently from the reference, so its result is used only for lists of texts.
+        # orjson reads numbers differently from the reference, so its result is used only without fractions.
         quick = orjson.loads(text)
     except ValueError:
         quick = None
-    if type(quick) is list and _has_only_texts(quick):
+    if type(quick) is list and not _has_float(quick):
         return quick
     try:
         found = json.loads(text, strict=False, parse_float=_number, parse_constant=_refuse)
@@ -324,11 +324,16 @@ def json_array(text: str) -> list[Any] | None:
     return found if isinstance(found, list) else None
 
 
-def _has_only_texts(values: list[Any]) -> bool:
-    for value in values:  # noqa: SIM110  # the loop is faster in the compiled module
-        if type(value) is not str:
-            return False
-    return True
+def _has_float(values: list[Any]) -> bool:
+    waiting = values.copy()
+    for value in waiting:  # the list grows while it is read
+        if isinstance(value, dict):
+            waiting.extend(value.values())
+        elif isinstance(value, list):
+            waiting.extend(value)
+        elif isinstance(value, float):
+            return True
+    return False
 
 
 def _number(digits: str) -> int | float:

@@ -21,38 +21,41 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from datetime import datetime, tzinfo
-from typing import Any
+from typing import Any, Final
 
-from garrison.alerts.json_text import encode_json
+from garrison.alerts.json_text import PRINTABLE_ASCII, encode_json, table_keeping
 from garrison.alerts.labels import Labels
 from garrison.alerts.rotation import MONTHS
 from garrison.analysis.event import Event, Verdict
 from garrison.ground.log import FOREIGN_BYTES, printable
 
-KEEPALIVE_PLACE = b"ossec-keepalive"
-MAX_TOKEN_BYTES = 1023
+KEEPALIVE_PLACE: Final = b"ossec-keepalive"
+MAX_TOKEN_BYTES: Final = 1023
 """Bytes of each value in a custom layout, as in the reference. Half cuts more logs; twice gives lines that the reference
 does not write."""
-TEXT_END = b"\n\n"
-LINE_END = b"\n"
+TEXT_END: Final = b"\n\n"
+LINE_END: Final = b"\n"
 
-_ADDRESS_LINES = (
+_ADDRESS_LINES: Final[tuple[tuple[str, bytes], ...]] = (
     ("srcip", b"Src IP: "),
     ("srcport", b"Src Port: "),
     ("dstip", b"Dst IP: "),
     ("dstport", b"Dst Port: "),
     ("dstuser", b"User: "),
 )
-_KEPT_IN_LINES = FOREIGN_BYTES | set("\n\r\t")
-_LONE_RETURN = re.compile(rb"\r(?!\n|\Z)")
+_KEEPS_LINE: Final = table_keeping(PRINTABLE_ASCII + b"\t")
+_PLAIN_LINES: Final = PRINTABLE_ASCII + b"\n\r\t"
+_KEPT_IN_LINE: Final = FOREIGN_BYTES | {"\t"}
+_KEPT_IN_LINES: Final = FOREIGN_BYTES | set("\n\r\t")
+_LONE_RETURN: Final = re.compile(rb"\r(?!\n|\Z)")
 """A lone carriage return: the text after it would hide the beginning of the line on a terminal."""
-_HEADS = rb"\*\* Alert|Rule: \d|Src (?:IP|Port|Location): |Dst (?:IP|Port|Location): |User: "
-_LIKE_FIRST_LINE = re.compile(_HEADS)
-_LIKE_NEXT_LINE = re.compile(
+_HEADS: Final = rb"\*\* Alert|Rule: \d|Src (?:IP|Port|Location): |Dst (?:IP|Port|Location): |User: "
+_LIKE_FIRST_LINE: Final = re.compile(_HEADS)
+_LIKE_NEXT_LINE: Final = re.compile(
     rb"\n(?=\n|\Z|\d{4} [A-Z][a-z]{2} \d\d |Attributes:|What changed:|Tags:|" + _HEADS + rb")"
 )
-_FIREWALL_FIELDS = ("action", "protocol", "srcip", "srcport", "dstip", "dstport")
-_FIREWALL_WORDS = {b"DROP": b"drb", b"CLOSED": b"ct", b"ALLOW": b"apo"}
+_FIREWALL_FIELDS: Final = ("action", "protocol", "srcip", "srcport", "dstip", "dstport")
+_FIREWALL_WORDS: Final = {b"DROP": b"drb", b"CLOSED": b"ct", b"ALLOW": b"apo"}
 
 
 def alert_json(alert: Mapping[str, Any]) -> bytes:
@@ -75,21 +78,23 @@ def location_with_host(event: Event) -> bytes:
 
 def _line(text: bytes) -> bytes:
     """Return untrusted text on one line."""
-    shown = text.decode("utf-8", "surrogateescape")
-    if shown.isprintable():
-        return text
-    return printable(shown, None, keeps=FOREIGN_BYTES | {"\t"}).encode("utf-8", "surrogateescape")
+    return text if text.translate(_KEEPS_LINE) == text else _printable(text, _KEPT_IN_LINE)
 
 
 def _lines(text: bytes, *, is_own: bool = False) -> bytes:
     """Return untrusted text of several lines; `is_own` if the analysis wrote the lines."""
-    shown = text.decode("utf-8", "surrogateescape")
-    if not shown.isprintable():
-        text = printable(shown, None, keeps=_KEPT_IN_LINES).encode("utf-8", "surrogateescape")
+    if text.translate(_KEEPS_LINE) == text:
+        return text
+    if not text.translate(None, _PLAIN_LINES).decode("utf-8", "ignore").isprintable():
+        text = _printable(text, _KEPT_IN_LINES)
+    if ord("\r") in text:
         text = _LONE_RETURN.sub(rb"\\x0d", text)
-        if not is_own:
-            text = _LIKE_NEXT_LINE.sub(b"\n\t", text)
-    return text
+    return text if is_own else _LIKE_NEXT_LINE.sub(b"\n\t", text)
+
+
+def _printable(text: bytes, keeps: frozenset[str]) -> bytes:
+    shown = printable(text.decode("utf-8", "surrogateescape"), None, keeps=keeps)
+    return shown.encode("utf-8", "surrogateescape")
 
 
 def _log_lines(text: bytes, *, is_own: bool = False) -> bytes:
@@ -107,19 +112,30 @@ def alert_text(verdict: Verdict, alert_id: str, when: bytes, labels: Labels = ()
         b"** Alert %s:%s - %s" % (alert_id.encode(), mail, rule.groups),
         b"%s %s" % (when, location_with_host(event)),
     ]
-    lines += (_line(f"{name}: {text}".encode("utf-8", "surrogateescape")) for name, text in labels)
-    lines.append(b"Rule: %d (level %d) -> '%s'" % (rule.id, rule.level, _line(verdict.description)))
-    lines += (head + _line(event.static[name]) for name, head in _ADDRESS_LINES if name in event.static)
+    for label, shown in labels:
+        lines.append(_line(f"{label}: {shown}".encode("utf-8", "surrogateescape")))
+    numbers = f"{rule.id} (level {rule.level})".encode()
+    lines.append(b"Rule: %s -> '%s'" % (numbers, _line(verdict.description)))
+    if static := event.static:
+        for key, head in _ADDRESS_LINES:
+            if key in static:
+                lines.append(head + _line(static[key]))
     lines.append(_log_lines(event.full_log, is_own=event.extra is not None))
     if event.extra is None:
-        lines += (_line(name) + b": " + _lines(text) for name, text in event.dynamic if text)
+        for name, value in event.dynamic:
+            if value:
+                line = b"%s: %s" % (name, value)
+                is_plain = line.translate(_KEEPS_LINE) == line
+                lines.append(line if is_plain else b"%s: %s" % (_line(name), _lines(value)))
     else:
         lines += _integrity_lines(event.extra)
     for match in rule.matches:
         text = f"sigma.{match.id}: level {match.level}: {match.title}"
         lines.append(_line((f"{text} ({match.author})" if match.author else text).encode()))
-    lines += map(_log_lines, verdict.previous)
-    return LINE_END.join(lines) + TEXT_END
+    for log in verdict.previous:
+        lines.append(_log_lines(log))
+    lines.append(LINE_END)
+    return LINE_END.join(lines)
 
 
 def archive_text(event: Event, when: bytes) -> bytes:
@@ -166,7 +182,7 @@ def _firewall_action(action: bytes) -> bytes:
     return b"ALLOW" if b"accept" in lowered or b"allow" in lowered else b"UNKNOWN"
 
 
-_TOKEN = re.compile(
+_TOKEN: Final = re.compile(
     rb"\$(TIMESTAMP|FTELL|RULEALERT|HOSTNAME|LOCATION|RULEID|RULELEVEL|RULECOMMENT|RULEGROUP|SRCIP|DSTUSER|FULLLOG)"
 )
 
@@ -193,19 +209,19 @@ def custom_text(layout: bytes, verdict: Verdict, alert_id: str) -> bytes:
     return _TOKEN.sub(lambda found: values[found[1]][:MAX_TOKEN_BYTES], layout) + LINE_END
 
 
-_ATTRIBUTE_LINES = (
+_ATTRIBUTE_LINES: Final = (
     ("perm_after", "Permissions"),
     ("win_perm_after", "Permissions"),
     ("mtime_after", "Date"),
     ("inode_after", "Inode"),
 )
-_DIGEST_LINES = (
+_DIGEST_LINES: Final = (
     ("md5_after", "MD5"),
     ("sha1_after", "SHA1"),
     ("sha256_after", "SHA256"),
     ("attrs_after", "File attributes"),
 )
-_AUDIT_LINES = (
+_AUDIT_LINES: Final = (
     ("user", "name", "User name"),
     ("login_user", "name", "Audit name"),
     ("effective_user", "name", "Effective name"),

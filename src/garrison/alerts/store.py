@@ -155,14 +155,15 @@ class StreamStore:
         self._file, self.offset, self._since_s = file, offset, now_s
         self._waiting.append(_Batch(file, offset))
 
-    def accept(self, record: bytes) -> None:
-        """Add one complete record with its end; `rotate` must have been called before."""
+    def accept(self, *records: bytes) -> None:
+        """Add complete records with their ends; `rotate` must have been called before."""
         assert self._file is not None
         if not self._waiting:
             self._waiting.append(_Batch(self._file, self.offset))
-        self._waiting[-1].records.append(record)
-        self._accepted_bytes += len(record)
-        self.offset += len(record)
+        self._waiting[-1].records.extend(records)
+        size = sum(map(len, records))
+        self._accepted_bytes += size
+        self.offset += size
 
     def take(self) -> None:
         """Pass the waiting records to the flushing side; never during a flush."""
@@ -223,7 +224,7 @@ class StreamStore:
         finally:
             self._is_dirty = True
             self._flushed_bytes += done - self._partial_bytes
-            whole_bytes, count = _whole_records(records[:count], done)
+            whole_bytes, count = (done, count) if done == len(data) else _whole_records(records, done)
             self._partial_bytes = done - whole_bytes
             with self._bookkeeping:
                 batch.offset += whole_bytes

@@ -9,7 +9,7 @@ memory, so the verdict is the same as with all children.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from garrison.analysis.event import Event
@@ -63,7 +63,7 @@ class FieldTable:
 
     def places(self, value: bytes) -> Places:
         """Return the children whose condition may hold for `value`, in no order."""
-        found = self._by_value.get(value.lower(), ())
+        found = self._by_value.get(value.lower(), ()) if self._by_value else ()
         if not self._patterns:
             return found
         known = self._known.get(value)
@@ -85,7 +85,7 @@ class ChildIndex:
 
     __slots__ = ("_always", "_by_prefilter_id", "_dynamic", "_nodes", "_other", "_prefilter_ids", "_static")
 
-    def __init__(self, nodes: Sequence[RuleNode]) -> None:
+    def __init__(self, nodes: list[RuleNode]) -> None:
         self._nodes = nodes
         self._always: list[int] = []
         self._by_prefilter_id: dict[int, Places] = {}
@@ -115,7 +115,7 @@ class ChildIndex:
         """Add the conditions on any other value of an event."""
         self._other.append((value_of, table))
 
-    def candidates(self, event: Event, hits: set[int]) -> Sequence[RuleNode]:
+    def candidates(self, event: Event, hits: set[int]) -> list[RuleNode]:
         """Return the children that can match, in the order of trial."""
         nodes = self._nodes
         if len(nodes) <= MAX_UNINDEXED:

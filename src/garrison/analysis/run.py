@@ -188,7 +188,7 @@ class Analyzer:
         If a decoder matched the log as `predecode` cut it, the log stays as it is: the decoder was written for that
         form.
         """
-        header = read_header(event.full_log)
+        header = read_header(event.full_log, is_decoded=node is not None)
         if header is None or (node is not None and not header.follows_byte):
             return node, hits
         is_known = (header.program_name, header.log) == (event.program_name, event.log)
@@ -219,7 +219,7 @@ class Analyzer:
 
     def _event(self, arrival: Arrival) -> Event | None:
         message, replaced = arrival.message, 0
-        if b"\0" in message:
+        if 0 in message:
             message, replaced = replace_nuls(message)
         header = cut_header(message)
         self._follows_byte = header.follows_byte
@@ -401,7 +401,7 @@ class RuleWalk:
             fill(event)
         if not self.holds_in_memory(rule):
             return None
-        children: Sequence[RuleNode] = node.children
+        children: list[RuleNode] = node.children
         if self._hits is not None and node.child_indexes:
             child_index = node.child_indexes.get(self._name) or node.child_indexes[None]
             children = child_index.candidates(event, self._hits)

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated, NamedTuple, Protocol
+from typing import Annotated, Protocol
 
+import msgspec
 from msgspec import Meta, Struct
 
 from garrison.channel.journal_store import EventJournal
@@ -18,10 +19,10 @@ from garrison.wire.counters import Counters
 from garrison.wire.keepalive import Keepalive
 
 
-class AgentEvent(NamedTuple):
+class AgentEvent(msgspec.Struct, frozen=True, gc=False):
     """One event of an agent. `location` is unescaped, `received_at` seconds since 1970.
 
-    It is a named tuple because one is made for every event, and a dataclass costs three times as much.
+    It is a struct because one is made for every event, and the constructor of a dataclass runs Python code.
     """
 
     agent: Agent

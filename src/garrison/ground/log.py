@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import logging
 import os
+import re
 import sys
 from collections import Counter
 from collections.abc import Container
@@ -20,6 +21,7 @@ from garrison.ground.log_file import LogFile
 
 _LEVEL_WORDS = {"WARN": "WARNING", "FATAL": "CRITICAL"}
 _PRIORITIES = {logging.CRITICAL: 2, logging.ERROR: 3, logging.WARNING: 4, logging.DEBUG: 7}
+_NOT_PLAIN = re.compile(r"[^ -~]+")
 
 
 FOREIGN_BYTES = frozenset(map(chr, range(0xDC80, 0xDD00)))
@@ -43,7 +45,10 @@ def printable(text: str | bytes, limit: int | None = 200, *, keeps: Container[st
 
 
 def _escaped(text: str, keeps: Container[str]) -> str:
-    return "".join(char if char.isprintable() or char in keeps else _escape(char) for char in text)
+    def shown(run: re.Match[str]) -> str:
+        return "".join([char if char.isprintable() or char in keeps else _escape(char) for char in run[0]])
+
+    return _NOT_PLAIN.sub(shown, text)
 
 
 def _escape(char: str) -> str:

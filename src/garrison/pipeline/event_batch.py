@@ -35,8 +35,9 @@ _decode_events = msgspec.msgpack.Decoder(
 
 def event_of(event: AgentEvent) -> Event:
     """An agent's event, with the agent in its location."""
-    agent, queue, location, text, at, identity = event
-    return queue, internal_location(agent.id, agent.name, agent.ip, location), text, at, identity
+    agent = event.agent
+    location = internal_location(agent.id, agent.name, agent.ip, event.location)
+    return event.queue, location, event.text, event.received_at, event.id
 
 
 def encode_events(events: Sequence[Event]) -> bytes:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
@@ -16,7 +17,7 @@ from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.modules.assessment_results import DumpRequest
 from garrison.analysis.run import Analyzer, decoding_order
 from garrison.channel.ports import AgentEvent
-from garrison.pipeline.event_batch import Event, decode_events
+from garrison.pipeline.event_batch import Event, decode_events, event_of
 from garrison.pipeline.progress import WrittenEvents
 from garrison.pipeline.recent_store import RecentEventIds
 from garrison.pipeline.response_orders import RuleOrders
@@ -30,6 +31,9 @@ LOG_EVERY_S = 60.0
 
 _In = TypeVar("_In")
 _Out = TypeVar("_Out")
+
+_arrival_of: Callable[[Event], Arrival] = partial(tuple.__new__, Arrival)
+"""`Arrival._make` without its Python code."""
 
 
 class _Growth:
@@ -88,20 +92,13 @@ class EventPipeline:
 
     def offer(self, batch: Sequence[AgentEvent]) -> bool:
         """Analyzes the batch. False when the channel should stop reading until `room` returns."""
-        self._analyze(
-            [
-                Arrival(
-                    queue, internal_location(agent.id, agent.name, agent.ip, location), text, at, identity
-                )
-                for agent, queue, location, text, at, identity in batch
-            ]
-        )
+        self._analyze(map(event_of, batch))
         return self._after_batch()
 
     def offer_batch(self, batch: bytes) -> int:
         """Analyzes a batch of another process. Returns its number of events; `PeerError` for other data."""
         events = decode_events(batch)
-        self._analyze([Arrival(*event) for event in events])
+        self._analyze(events)
         self._after_batch()
         return len(events)
 
@@ -113,14 +110,12 @@ class EventPipeline:
         """As `offer`, for lines of a syslog sender. `sender` is their location."""
         at = self._now()
         location = sender.encode()
-        self._count_own(len(lines))
-        self._analyze([Arrival("2", location, line, at) for line in lines])
-        return self._after_batch()
+        return self.offer_own([("2", location, line, at, b"") for line in lines])
 
     def offer_own(self, events: Sequence[Event]) -> bool:
         """As `offer`, for events of the API or of a journal."""
         self._count_own(len(events))
-        self._analyze([Arrival(*event) for event in events])
+        self._analyze(events)
         return self._after_batch()
 
     def after_written(self, callback: Callable[[], None]) -> None:
@@ -174,11 +169,12 @@ class EventPipeline:
         self._count_own(1)
         self._analyze([Arrival("1", location, text, at)])
 
-    def _analyze(self, arrivals: list[Arrival]) -> None:
+    def _analyze(self, offered: Iterable[Event]) -> None:
         """Decodes all events, then applies the rules to all, then writes all.
 
         Each step then finds its data in the processor's caches, which saves a third of the time.
         """
+        arrivals = list(map(_arrival_of, offered))
         self.received += len(arrivals)
         arrivals = [each for each in arrivals if not each.id or self.recent.is_new(each.id)]
         self.observe(arrivals)
@@ -186,10 +182,7 @@ class EventPipeline:
         decoded = self._each(analyzer.decode, arrivals, decoding_order(arrivals))
         verdicts = self._each(analyzer.apply_rules, decoded, range(len(decoded)))
         events = [(arrival, verdict) for arrival, verdict in zip(arrivals, verdicts, strict=True) if verdict]
-        for arrival, verdict in events:
-            self._write(verdict, arrival.id)
-            if verdict.sigma is not None:
-                self._write(verdict.sigma, arrival.id, verdict)
+        self._write(events)
         self._outputs.spool(events)
         self._outputs.note_analyzed(self.received)
 
@@ -214,11 +207,18 @@ class EventPipeline:
                 log.exception("An event could not be analyzed.")
         return done
 
-    def _write(self, verdict: Verdict, event_id: bytes, earlier: Verdict | None = None) -> None:
-        line = self._outputs.write(verdict, event_id)
-        if line is not None:
-            self.alerts += 1
-            if self.heard_by is not None:
+    def _write(self, events: list[tuple[Arrival, Verdict]]) -> None:
+        verdicts: list[tuple[Verdict, bytes]] = []
+        for arrival, verdict in events:
+            verdicts.append((verdict, arrival.id))
+            if verdict.sigma is not None:
+                verdicts.append((verdict.sigma, arrival.id))
+        lines = self._outputs.write(verdicts)
+        self.alerts += len(lines) - lines.count(None)
+        earlier = None
+        for (verdict, _), line in zip(verdicts, lines, strict=True):
+            if line is not None and self.heard_by is not None:
                 self.heard_by(verdict.level, line)
-        if self._orders is not None:
-            self._orders.consider(verdict, line, earlier)
+            if self._orders is not None and verdict.is_recorded:
+                self._orders.consider(verdict, line, earlier)
+            earlier = None if verdict.sigma is None else verdict

@@ -9,12 +9,14 @@ Source: spec/agent-channel.md 3.4; vectors tcp-frames.json.
 
 from __future__ import annotations
 
+from typing import Final
+
 from garrison.ground.errors import PeerError
 
-MAX_ENVELOPE_BYTES = 65536
+MAX_ENVELOPE_BYTES: Final = 65536
 """Limit of the protocol. Half of it refuses valid messages; peers refuse longer ones."""
 
-HEADER_BYTES = 4
+HEADER_BYTES: Final = 4
 
 
 class FrameTooBig(PeerError):
@@ -28,10 +30,12 @@ class FrameTooBig(PeerError):
 class FrameReader:
     """Splits a byte stream into envelopes. It holds at most one incomplete frame between two calls."""
 
-    __slots__ = ("_rest",)
+    __slots__ = ("_needed", "_rest")
 
     def __init__(self) -> None:
         self._rest = bytearray()
+        self._needed = HEADER_BYTES
+        """The size of `_rest` with which its header or its frame is complete."""
 
     @property
     def buffered_bytes(self) -> int:
@@ -41,27 +45,27 @@ class FrameReader:
     def feed(self, data: bytes) -> list[bytes]:
         """The envelopes that are complete with `data`, in order. Raises `FrameTooBig` for an invalid length."""
         rest = self._rest
-        size = len(data) - HEADER_BYTES
-        if (
-            not rest
-            and 0 <= size <= MAX_ENVELOPE_BYTES
-            and int.from_bytes(data[:HEADER_BYTES], "little") == size
-        ):
-            return [data[HEADER_BYTES:]]  # most reads are one complete frame, which needs no buffer
-        rest += data
+        if rest:
+            rest += data
+            if len(rest) < self._needed:
+                return []
+            data = bytes(rest)
+            rest.clear()
         frames: list[bytes] = []
-        start, end = 0, len(rest)
+        start, end = 0, len(data)
+        self._needed = HEADER_BYTES
         while end - start >= HEADER_BYTES:
-            length = int.from_bytes(rest[start : start + HEADER_BYTES], "little")
+            length = data[start] | data[start + 1] << 8 | data[start + 2] << 16 | data[start + 3] << 24
             if length > MAX_ENVELOPE_BYTES:
-                rest.clear()
                 raise FrameTooBig(frames)
-            if end - start - HEADER_BYTES < length:
+            if end - start < HEADER_BYTES + length:
+                self._needed += length
                 break
             start += HEADER_BYTES
-            frames.append(bytes(rest[start : start + length]))
+            frames.append(data[start : start + length])
             start += length
-        del rest[:start]
+        if start < end:
+            rest += data[start:]
         return frames
 
 

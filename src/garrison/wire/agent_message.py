@@ -15,7 +15,7 @@ import hashlib
 import zlib
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any, NamedTuple
+from typing import Any, Final
 
 from cryptography.hazmat.decrepit.ciphers.algorithms import Blowfish
 from cryptography.hazmat.primitives.ciphers import Cipher
@@ -27,26 +27,27 @@ from garrison.wire import receipts
 from garrison.wire.client_keys import KeyEntry
 from garrison.wire.counters import Counters
 
-MAX_MESSAGE_BYTES = 65408
+MAX_MESSAGE_BYTES: Final = 65408
 """The longest message that a sender may encrypt."""
 
-MAX_COMPRESSED_BYTES = 65524
+MAX_COMPRESSED_BYTES: Final = 65524
 """Limit of the envelope. Half of it refuses valid messages; a longer one does not fit into a frame."""
 
-SHORT_BLOCK_BYTES = 96
+SHORT_BLOCK_BYTES: Final = 96
 """Shorter blocks are not compressed, because this saves nothing and takes most of the time. An acknowledgment has 66
 bytes."""
 
-_HEADER_BYTES = 53
-_MAX_BLOCK_BYTES = 2 * 65536
+_HEADER_BYTES: Final = 53
+_MAX_BLOCK_BYTES: Final = 2 * 65536
 """The longest block that is decompressed. Longer ones are attacks, because no valid message is so long."""
 
-_AES_IV = b"FEDCBA0987654321"
-_AES_IV_NUMBER = int.from_bytes(_AES_IV, "big")
-_BLOWFISH_IV = bytes.fromhex("fedcba9876543210")
-_AES_BLOCK = 16
-_BLOWFISH_BLOCK = 8
-_MAX_ID_DIGITS = 8
+_AES_IV: Final = b"FEDCBA0987654321"
+_AES_IV_NUMBER: Final = int.from_bytes(_AES_IV, "big")
+_BLOWFISH_IV: Final = bytes.fromhex("fedcba9876543210")
+_AES_BLOCK: Final = 16
+_BLOWFISH_BLOCK: Final = 8
+_EMPTY_MD5: Final = hashlib.md5(usedforsecurity=False)
+_MAX_ID_DIGITS: Final = 8
 """Stock agents have no longer id."""
 
 
@@ -69,13 +70,20 @@ class OpenFailure(PeerError):
         self.wrong_key = wrong_key
 
 
-class OpenedMessage(NamedTuple):
+@dataclass(slots=True, init=False)
+class OpenedMessage:
     """A decrypted message with the values of its envelope."""
 
     message: bytes
     method: CipherMethod
     counters: Counters
     random: int
+
+    def __init__(self, message: bytes, method: CipherMethod, counters: Counters, random: int) -> None:
+        self.message = message
+        self.method = method
+        self.counters = counters
+        self.random = random
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +106,7 @@ class ByAddress:
     rest: bytes
 
 
-PONG = b"#pong"
+PONG: Final = b"#pong"
 
 
 def classify(envelope: bytes) -> ClearPing | ById | ByAddress:
@@ -171,12 +179,14 @@ def derive(entry: KeyEntry) -> ChannelKey:
 
 
 def _md5(data: bytes) -> bytes:
-    return hashlib.md5(data, usedforsecurity=False).hexdigest().encode()
+    digest = _EMPTY_MD5.copy()  # a new object makes OpenSSL search for the algorithm
+    digest.update(data)
+    return digest.hexdigest().encode()
 
 
 def open_envelope(envelope: bytes, key: ChannelKey) -> OpenedMessage:
     """The message in an envelope, whose `!id!` is removed. Raises `OpenFailure` (section 9.1)."""
-    if envelope[:5] == b"#AES:":
+    if envelope.startswith(b"#AES:"):
         method, plain = CipherMethod.AES, _decrypt_aes(envelope[5:], key)
     elif envelope[:1] == b":":
         method, plain = CipherMethod.BLOWFISH, _decrypt_blowfish(envelope[1:], key)
@@ -192,7 +202,7 @@ def _decrypt_aes(ciphertext: bytes, key: ChannelKey) -> bytes:
         raise OpenFailure(1404, "ciphertext is not whole blocks", wrong_key=True)
     plain = key.decrypt_aes(ciphertext)
     pad = plain[-1]
-    if not 1 <= pad <= _AES_BLOCK or plain[-pad:] != bytes([pad]) * pad:
+    if not 1 <= pad <= _AES_BLOCK or not plain.endswith(plain[-1:] * pad):
         raise OpenFailure(1404, "padding is wrong", wrong_key=True)
     return plain[:-pad]
 
@@ -222,10 +232,11 @@ def _read_block(block: bytes, method: CipherMethod) -> OpenedMessage:
         raise OpenFailure(1406, "checksum mismatch")
     if block[47:48] != b":" or block[52:53] != b":":
         raise OpenFailure(1403, "counters are not separated")
-    random, global_, local = block[32:37], block[37:47], block[48:52]
-    if not (random.isdigit() and global_.isdigit() and local.isdigit()):
+    digits = block[32:47] + block[48:52]
+    if not digits.isdigit():
         raise OpenFailure(1403, "counters are not numbers")
-    return OpenedMessage(block[53:], method, Counters(int(global_), int(local)), int(random))
+    counters = Counters(int(digits[5:15]), int(digits[15:]))
+    return OpenedMessage(block[53:], method, counters, int(digits[:5]))
 
 
 def encode_block(message: bytes, counters: Counters, random: int) -> bytes:

@@ -45,16 +45,21 @@ def unescape_location(escaped: bytes) -> bytes:
 
 def decode_event(message: bytes) -> WireEvent:
     """The event of a message. Raises `PeerError` when its queue or the end of its location is missing."""
-    if len(message) < 4 or message[1:2] != b":":
+    return WireEvent(*split_event(message))
+
+
+def split_event(message: bytes) -> tuple[str, bytes, bytes]:
+    """As `decode_event`, as a plain tuple, which is faster."""
+    if len(message) < 4 or message[1] != ord(":"):
         raise PeerError("event without a queue")
     queue = chr(message[0])
     end = message.find(b":", 2)
-    if end >= 0 and b"|" not in (location := message[2:end]):
-        return WireEvent(queue, location, message[end + 1 :])
+    if end >= 0 and ord("|") not in (location := message[2:end]):
+        return queue, location, message[end + 1 :]
     escaped = _LOCATION_END.match(message, 2)
     if escaped is None:
         raise PeerError("event without an end of its location")
-    return WireEvent(queue, unescape_location(message[2 : escaped.end() - 1]), message[escaped.end() :])
+    return queue, unescape_location(message[2 : escaped.end() - 1]), message[escaped.end() :]
 
 
 def encode_event(event: WireEvent) -> bytes:

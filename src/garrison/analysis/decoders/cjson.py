@@ -11,24 +11,24 @@ Values: `Members` for objects, list, str (invalid UTF-8 as `surrogateescape`), i
 from __future__ import annotations
 
 import re
-from typing import Any
+from typing import Any, Final
 
 import orjson
 
 from garrison.analysis.decoders.members import Members as Members
 
-MAX_DEPTH = 1_000
+MAX_DEPTH: Final = 1_000
 """Nested levels, fixed by the specification: deeper JSON is refused."""
-MAX_NUMBER_BYTES = 63
+MAX_NUMBER_BYTES: Final = 63
 """Longest number in a field, fixed by the specification."""
 _MAX_INT, _MIN_INT = 2_147_483_647, -2_147_483_648
 """The range of an `int` in C, which cJSON uses for whole numbers."""
 
-_SPACE = re.compile(rb"[\x00-\x20]*")
-_NUMBER = re.compile(rb"(?:-?[0-9]++(?:\.[0-9]*+)?|-\.[0-9]++)(?:[eE][+-]?[0-9]++)?")
-_STRING = re.compile(rb'"([^"\\]*+(?:\\.[^"\\]*+)*+)"', re.DOTALL)
-_ESCAPE = re.compile(rb"\\(u[0-9a-fA-F]{4}|.?)", re.DOTALL)
-_PLAIN_ESCAPES = {
+_SPACE: Final = re.compile(rb"[\x00-\x20]*")
+_NUMBER: Final = re.compile(rb"(?:-?[0-9]++(?:\.[0-9]*+)?|-\.[0-9]++)(?:[eE][+-]?[0-9]++)?")
+_STRING: Final = re.compile(rb'"([^"\\]*+(?:\\.[^"\\]*+)*+)"', re.DOTALL)
+_ESCAPE: Final = re.compile(rb"\\(u[0-9a-fA-F]{4}|.?)", re.DOTALL)
+_PLAIN_ESCAPES: Final = {
     b"b": b"\b",
     b"f": b"\f",
     b"n": b"\n",
@@ -38,14 +38,14 @@ _PLAIN_ESCAPES = {
     b"\\": b"\\",
     b"/": b"/",
 }
-_REPLACEMENT = "\ufffd".encode()
-_NULS = re.compile(rb"\0+")
-_PRINTED = {8: "\\b", 9: "\\t", 10: "\\n", 12: "\\f", 13: "\\r", 34: '\\"', 92: "\\\\"}
-_TO_ESCAPE = re.compile(r'[\x00-\x1f"\\]')
-_MINUS_ZERO = re.compile(rb"[\x00-\x20\[,:]-0[eE,\]}\x00-\x20]")
+_REPLACEMENT: Final = "\ufffd".encode()
+_NULS: Final = re.compile(rb"\0+")
+_PRINTED: Final = {8: "\\b", 9: "\\t", 10: "\\n", 12: "\\f", 13: "\\r", 34: '\\"', 92: "\\\\"}
+_TO_ESCAPE: Final = re.compile(r'[\x00-\x1f"\\]')
+_MINUS_ZERO: Final = re.compile(rb"[\x00-\x20\[,:]-0[eE,\]}\x00-\x20]")
 """orjson reads -0 as the integer 0, so the sign would be lost."""
-_BEFORE_NUMBER = b" [,:\n\t\r"
-_LOOSE_COLON = re.compile(rb'"[\x00-\x20]+:')
+_BEFORE_NUMBER: Final = b" [,:\n\t\r"
+_LOOSE_COLON: Final = re.compile(rb'"[\x00-\x20]+:')
 
 
 class NotJson(ValueError):
@@ -76,18 +76,25 @@ def parse_quickly(text: bytes) -> Any:
         value = orjson.loads(text)
     except ValueError:
         return parse(text)
-    if count_names(value) != text.count(b'":') or _has_loose_colon(text) or _has_minus_zero(text):
-        return parse(text)
-    if b"\\" in text and b"\\u0000" in text:
-        return parse(text)
-    if len(text) > MAX_DEPTH and text.count(b"[") + text.count(b"{") > MAX_DEPTH:
-        return parse(text)
-    return value
+    if not _is_unchanged(value, text):
+        if count_names(value) != text.count(b'":') or _has_loose_colon(text) or _has_minus_zero(text):
+            return parse(text)
+        if len(text) > MAX_DEPTH and text.count(b"[") + text.count(b"{") > MAX_DEPTH:
+            return parse(text)
+    return parse(text) if ord("\\") in text and text.find(b"\\u0000") >= 0 else value
+
+
+def _is_unchanged(value: Any, text: bytes) -> bool:
+    """Return True if the value gives the same text again, as compact logs do. This proves that nothing was lost."""
+    try:
+        return orjson.dumps(value) == text
+    except TypeError:  # over 255 levels
+        return False
 
 
 def _has_loose_colon(text: bytes) -> bool:
     """Find white space between a name and its colon. Plain searches come first, because they are ten times faster."""
-    if b" :" in text or b"\n" in text or b"\t" in text or b"\r" in text:
+    if ord("\n") in text or ord("\t") in text or ord("\r") in text or text.find(b" :") >= 0:
         return _LOOSE_COLON.search(text) is not None
     return False
 
@@ -216,10 +223,10 @@ class _JsonParser:
             raise NotJson("expected a string")
         self._at = found.end()
         raw = found[1]
-        if b"\\" in raw:
+        if ord("\\") in raw:
             raw, replaced = _unescape(raw)
             self._replaced += replaced
-        if b"\0" in raw:
+        if 0 in raw:
             raw, replaced = replace_nuls(raw)
             self._replaced += replaced
         return raw.decode("utf-8", "surrogateescape")
@@ -289,7 +296,7 @@ def print_compact(value: Any) -> str:
     return _printed(value, is_compact=True)
 
 
-_AS_IT_IS = -1
+_AS_IT_IS: Final = -1
 
 
 def _printed(value: Any, *, is_compact: bool) -> str:
@@ -300,7 +307,7 @@ def _printed(value: Any, *, is_compact: bool) -> str:
         item, depth = waiting.pop()
         if depth == _AS_IT_IS:
             pieces.append(item)
-        elif isinstance(item, Members | dict):
+        elif isinstance(item, (dict, Members)):
             _open_object(item, depth, is_compact, waiting)
         elif isinstance(item, list):
             waiting.append(("]", _AS_IT_IS))
@@ -341,7 +348,10 @@ def _printed_scalar(value: Any) -> str:
 
 
 def _quoted(text: str) -> str:
-    return '"' + _TO_ESCAPE.sub(_escaped, text) + '"'
+    try:
+        return orjson.dumps(text).decode()
+    except TypeError:  # invalid UTF-8
+        return '"' + _TO_ESCAPE.sub(_escaped, text) + '"'
 
 
 def _escaped(found: re.Match[str]) -> str:

@@ -5,7 +5,6 @@ Source: spec/analysis.md 6.2 to 6.5; spec/analysis-1-decoding.md 4.7 to 4.13.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
 from typing import Final
 
 from garrison.analysis.decoders.fields import MAX_DYNAMIC_FIELDS, add_dynamic
@@ -74,7 +73,7 @@ class Roots:
 
     __slots__ = ("_by_first_byte", "nodes")
 
-    def __init__(self, nodes: Sequence[DecoderNode]) -> None:
+    def __init__(self, nodes: list[DecoderNode]) -> None:
         self.nodes = nodes
         self._by_first_byte: dict[int, RootChoice] = {}
 
@@ -110,7 +109,7 @@ class RootChoice:
 
     __slots__ = ("_always", "_by_prefilter_id", "_prefilter_ids", "combined_search", "rare")
 
-    def __init__(self, nodes: Sequence[DecoderNode], byte: int) -> None:
+    def __init__(self, nodes: list[DecoderNode], byte: int) -> None:
         lowered = byte if byte == NO_BYTE else bytes([byte]).lower()[0]
         self._always: list[int] = []
         self._by_prefilter_id: dict[int, list[int]] = {}
@@ -188,7 +187,7 @@ class DecodeAttempt:
         if not root.children:
             event.decoder, event.category = root.info, root.category
             if root.regex is not None or root.plugin is not None:
-                self._extract((root,), 0, root, after_root, None)
+                self._extract([root], 0, root, after_root, None)
             return root
         place, after_child = self._choose(root, after_root)
         if place is not None and root.children[place].prematch is not None:
@@ -250,13 +249,12 @@ class DecodeAttempt:
 
     def _extract(
         self,
-        nodes: Collection[DecoderNode] | list[DecoderNode],
+        nodes: list[DecoderNode],
         place: int,
         owner: DecoderNode,
         after_parent: int,
         after_prematch: int | None,
     ) -> None:
-        nodes = list(nodes) if not isinstance(nodes, list) else nodes
         previous: int | None = None
         while place < len(nodes):
             node = nodes[place]

@@ -108,5 +108,5 @@ class FieldNameCache:
             self._count = 1
 
 
-FIELD_NAMES = FieldNameCache()
+FIELD_NAMES: Final = FieldNameCache()
 """The cache of this process."""

@@ -116,9 +116,11 @@ _DEVICE = re.compile(
 _FIRST_BYTES = frozenset(b"<0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ")
 
 
-def read_header(message: bytes) -> Header | None:
-    """Return the header if it has one of these forms, else None."""
+def read_header(message: bytes, *, is_decoded: bool = False) -> Header | None:
+    """Return the header if it has one of these forms, else None. `is_decoded`: a device's header is not needed."""
     header = _syslog_header(message)
+    if header is None and is_decoded:
+        return None
     if header is not None and header.program_name not in (b"CEF", b"LEEF"):
         return header
     found = _DEVICE.match(message)

@@ -56,7 +56,7 @@ def decode_json(event: Event, text: bytes | None, owner: DecoderNode) -> None:
         return
     if type(value) is Members:
         event.replaced += value.replaced
-    if isinstance(value, dict | Members):
+    if isinstance(value, (dict, Members)):
         _flatten(event, value, owner)
 
 
@@ -98,7 +98,7 @@ def _shown(member: Any, owner: DecoderNode) -> str | None:
         return None if owner.discards_null else "null"
     if isinstance(member, bool):
         return "true" if member else "false"
-    if isinstance(member, int | float):
+    if isinstance(member, (int, float)):
         return cjson.number_text(member)
     if owner.joins_arrays:
         return _joined(member) or None

@@ -10,19 +10,26 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from typing import Final
 
-_BLANK, _COLON, _DASH, _DOT, _SLASH, _BAR, _T = b" :-./|T"
-_OPEN, _CLOSE = b"[]"
+_BLANK: Final = 0x20
+_COLON: Final = 0x3A
+_DASH: Final = 0x2D
+_DOT: Final = 0x2E
+_SLASH: Final = 0x2F
+_T: Final = 0x54
+_OPEN: Final = 0x5B
+_CLOSE: Final = 0x5D
 
-PROGRAM_KEY_BYTES = 12
+PROGRAM_KEY_BYTES: Final = 12
 """Length of the sort key of `program_key`. Halved: programs with similar names mix; doubled: logs of one program part."""
 
-_NAME = re.compile(rb"[A-Za-z0-9()\-./@_]*")
-_USUAL = re.compile(rb"([A-Za-z0-9()\-./@_]*+) ([A-Za-z0-9()\-./@_]*+)(?:\[[0-9]++\])?+: ?+")
-_DIGITS = re.compile(rb"[0-9]+")
-_AIX = re.compile(rb"\|[a-z][A-Za-z0-9]*:[A-Za-z0-9]* ")
-_SHOWN_HOST = re.compile(rb"[A-Z][a-z][a-z] [ 0123][0-9] [0-9][0-9]:[0-9][0-9]:[0-9][0-9] ([^ ]+)")
-_ADDRESS_NOT_SHOWN = re.compile(
+_NAME: Final = re.compile(rb"[A-Za-z0-9()\-./@_]*")
+_USUAL: Final = re.compile(rb"([A-Za-z0-9()\-./@_]*+) ([A-Za-z0-9()\-./@_]*+)(?:\[[0-9]++\])?+: ?+")
+_DIGITS: Final = re.compile(rb"[0-9]+")
+_AIX: Final = re.compile(rb"\|[a-z][A-Za-z0-9]*:[A-Za-z0-9]* ")
+_SHOWN_HOST: Final = re.compile(rb"[A-Z][a-z][a-z] [ 0123][0-9] [0-9][0-9]:[0-9][0-9]:[0-9][0-9] ([^ ]+)")
+_ADDRESS_NOT_SHOWN: Final = re.compile(
     rb"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]{15}[+-][0-9]{2}:[0-9]{2} [0-9]+(?:\.[0-9]+){3} "
 )
 """Stock outputs show no `hostname` for these logs, so ours do not either."""
@@ -61,7 +68,7 @@ class Header:
 def cut_header(message: bytes) -> Header:
     """Return the header of `message`, by the first matching form."""
     seen = message
-    if message.startswith(b"\xc3\xa4", 1):
+    if message[1:3] == b"\xc3\xa4":
         seen = b"Ma" + message[3:] + b"\0"
     length = len(message)
     if length < 17:
@@ -86,8 +93,8 @@ def shown_hostname(full_log: bytes, header_host: bytes | None = None) -> bytes |
     Without it, the word after the usual date is taken, because stock outputs show that.
     """
     if header_host:
-        return None if _ADDRESS_NOT_SHOWN.match(full_log) else header_host
-    found = _SHOWN_HOST.match(full_log)
+        return None if full_log[4:5] == b"-" and _ADDRESS_NOT_SHOWN.match(full_log) else header_host
+    found = _SHOWN_HOST.match(full_log) if full_log[3:4] == b" " else None
     return None if found is None or found[1].endswith(b":") else found[1]
 
 

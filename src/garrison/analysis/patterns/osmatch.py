@@ -101,7 +101,7 @@ def _plain_test(choices: tuple[OsMatchAlternative, ...]) -> Test:
         return lambda subject: subject.lower().endswith(ends)
     if len(parts) == 1 == len(choices):
         only = parts[0]
-        return lambda subject: only in subject.lower()
+        return lambda subject: subject.lower().find(only) >= 0
     return _mixed_test(b"|".join(c.expression() for c in choices), parts)
 
 

@@ -15,6 +15,7 @@ from garrison.analysis.patterns.linear import Search, loose_like_pcre2, search_l
 from garrison.analysis.patterns.pattern import PCRE2, Pattern
 from garrison.analysis.patterns.pcre2_literals import required_literals
 from garrison.analysis.patterns.pcre2_matcher import Match, Matcher
+from garrison.analysis.patterns.regex_pattern import LOWER_CASE
 from garrison.analysis.patterns.work_limit import WORK_LIMIT
 from garrison.ground.osregex import BadOsRegex, OsRegexMatch, SearchGivenUp
 
@@ -74,7 +75,7 @@ class Pcre2Pattern(Pattern):
 
     def _search_long(self, subject: bytes) -> Any:
         required = self.required()
-        if required and not _holds_any(subject.lower(), required):
+        if required and not _holds_any(LOWER_CASE.lowered(subject), required):
             return None
         if not self._is_linear_made:
             self._linear = search_like_pcre2(self.source)
@@ -159,6 +160,6 @@ def _is_cheap(source: bytes) -> bool:
 
 def _holds_any(low: bytes, texts: frozenset[bytes]) -> bool:
     for text in texts:  # noqa: SIM110 - a generator costs more than the searches
-        if text in low:
+        if low.find(text) >= 0:
             return True
     return False

@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from typing import Final
 
 from garrison.analysis.patterns import work_limit
 from garrison.analysis.patterns.linear import Finder, finder
 from garrison.analysis.patterns.osregex_translation import (
     TranslatedRegex,
     first_members,
+    leading_literal,
     longest_literal,
     translate,
 )
@@ -40,7 +42,7 @@ class LowerCaseCache:
         return self._low
 
 
-LOWER_CASE = LowerCaseCache()
+LOWER_CASE: Final = LowerCaseCache()
 
 
 class RegexPattern(Pattern):
@@ -99,7 +101,7 @@ class RegexPattern(Pattern):
             if len(literal) == len(alternative.items) and not alternative.at_end:
                 if alternative.at_start:
                     return lambda subject: subject.lower().startswith(literal)
-                return lambda subject: literal in subject.lower()
+                return lambda subject: LOWER_CASE.lowered(subject).find(literal) >= 0
         search, find = re.compile(self._joined_loose(), re.DOTALL).search, self._find_long
 
         def test(subject: bytes) -> bool:
@@ -150,22 +152,17 @@ class RegexPattern(Pattern):
 
     def _search(self, subject: bytes, *, captures: bool) -> OsRegexMatch | None:
         low = LOWER_CASE.lowered(subject)
-        is_long = len(low) > work_limit.LONG_BYTES
         plans = self._plans
         if plans is None:
             plans = self._plans = tuple(map(SearchPlan, self.alternatives, self._translations()))
         for plan in plans:
-            if low.find(plan.literal) < 0:  # half the time of `in`, which first tries to read a number
+            start = plan.start_in(low)
+            if start < 0:
                 continue
-            start = 0
-            if is_long and plan.is_exact:
-                start = plan.first_place(low)
-                if start < 0:
-                    continue
             match = None
             if plan.attempt is not None:
                 if plan.begin is not None:
-                    begin = plan.begin(low)
+                    begin = plan.begin(low, start)
                     if begin is None:
                         continue
                     start = begin.start()
@@ -177,17 +174,20 @@ class RegexPattern(Pattern):
                 if walked is None:
                     continue
                 return OsRegexMatch(walked[0], osregex.captures_of(subject, walked[1]) if captures else ())
-            last = match.end() - 1
+            spans = match.regs
+            last = spans[0][1] - 1
             if plan.tail is not None:
-                last = plan.tail.last(*match.regs[-1], len(subject))
+                last = plan.tail.last(spans[-1][0], spans[-1][1], len(subject))
             if not captures:
                 return OsRegexMatch(last)
             return OsRegexMatch(
-                last, tuple([subject[start:end] for start, end in match.regs[1 : plan.groups + 1]])
+                last, tuple([subject[start:end] for start, end in spans[1 : plan.groups + 1]])
             )
         return None
 
     def _walk(self, plan: SearchPlan, low: bytes, *, captures: bool) -> tuple[int, list[int]] | None:
+        if plan.prefix and low.find(plan.literal) < 0:
+            return None
         if len(low) > work_limit.OPEN_BYTES:
             if plan.first_place(low) < 0:
                 return None
@@ -228,6 +228,7 @@ class SearchPlan:
 
     __slots__ = (
         "_is_finder_made",
+        "_is_literal_first",
         "_long_finder",
         "_loose_source",
         "alternative",
@@ -237,6 +238,7 @@ class SearchPlan:
         "is_exact",
         "literal",
         "loose",
+        "prefix",
         "tail",
     )
 
@@ -245,16 +247,32 @@ class SearchPlan:
         self.alternative = alternative
         self.is_exact = translation.is_exact
         self.literal = longest_literal(alternative)
+        leading = leading_literal(alternative)
+        self.prefix = leading if alternative.at_start else b""
+        self._is_literal_first = leading == self.literal
         self.attempt: DecodeAttempt | None = None
         if strict is not None:
             self.attempt = strict.search if translation.is_exact else strict.match
-        self.begin: Begin | None = begin.search if begin is not None and not translation.is_exact else None
+        self.begin: DecodeAttempt | None = (
+            begin.search if begin is not None and not translation.is_exact else None
+        )
         self.loose: Begin | None = loose.search if loose is not None else None
         self.tail = translation.tail
         self.groups = alternative.groups
         self._loose_source = translation.loose_source
         self._long_finder: Finder | None = None
         self._is_finder_made = False
+
+    def start_in(self, low: bytes) -> int:
+        """Return a position before which no match begins; -1 if there is no match."""
+        if self.prefix:
+            return 0 if low.startswith(self.prefix) else -1
+        place = low.find(self.literal)  # half the time of `in`, which first tries to read a number
+        if place < 0:
+            return -1
+        if self.is_exact and len(low) > work_limit.LONG_BYTES:
+            return self.first_place(low)
+        return place if self._is_literal_first else 0
 
     def first_place(self, low: bytes) -> int:
         """Return where `loose` matches a long subject, -1 for nowhere, 0 if that is unknown."""

@@ -69,5 +69,5 @@ class WorkLimit:
         self.cuts += 1
 
 
-WORK_LIMIT = WorkLimit()
+WORK_LIMIT: Final = WorkLimit()
 """The limit for the event that this process analyzes now."""

@@ -51,7 +51,7 @@ def _child_indexes(children: list[RuleNode]) -> dict[bytes | None, ChildIndex]:
     return child_indexes
 
 
-def _child_index(nodes: Sequence[RuleNode], keys: Sequence[IndexKey]) -> ChildIndex:
+def _child_index(nodes: list[RuleNode], keys: Sequence[IndexKey]) -> ChildIndex:
     child_index = ChildIndex(nodes)
     if len(nodes) <= MAX_UNINDEXED:
         return child_index

@@ -103,11 +103,14 @@ class Answered:
     body: bytes
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, init=False)
 class Deliver:
     """Events, in the order in which they came."""
 
     events: tuple[AgentEvent, ...]
+
+    def __init__(self, events: tuple[AgentEvent, ...]) -> None:
+        self.events = events
 
 
 @dataclass(frozen=True, slots=True)

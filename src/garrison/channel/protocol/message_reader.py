@@ -26,7 +26,7 @@ from garrison.ground.log import printable
 from garrison.registry.model import Agent
 from garrison.wire import control, receipts
 from garrison.wire.enroll_line import HIGHER_VERSION
-from garrison.wire.event_line import decode_event
+from garrison.wire.event_line import split_event
 from garrison.wire.keepalive import Keepalive
 from garrison.wire.names import compare_versions
 
@@ -50,10 +50,10 @@ class Rules:
 def read_event(agent: Agent, number: bytes, message: bytes, at: float) -> AgentEvent | None:
     """The event of a message whose `number`, if any, is removed; None for other messages."""
     try:
-        queue, location, text = decode_event(message)
+        queue, location, text = split_event(message)
     except PeerError:
         return None
-    if message.startswith(b"keepalive", 2):
+    if location.startswith(b"keepalive"):
         return None
     return AgentEvent(
         agent, queue, location, text, at, number and receipts.event_id(agent.id, number, message)
@@ -94,7 +94,7 @@ class MessageReader:
 
     def read(self, agent: Agent, message: bytes, at: float, *, is_greeted: bool) -> list[Effect]:
         """The effects of a message; empty for an event, which `take_events` returns."""
-        if control.is_control(message):
+        if message.startswith(control.PREFIX):
             self._since = self._since or int(at)
             return self.take_events() + self._read_control(agent, message, is_greeted=is_greeted)
         number = b""
