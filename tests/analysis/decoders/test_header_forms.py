@@ -17,6 +17,9 @@ from tests.support.reference import ROOT, full_program
 CASES = ROOT / "cases/logs-of-today.jsonl"
 
 ROWS: list[tuple[str, str | None, str | None, str | None, str]] = [
+    ("<30>haproxy[7]: text", None, None, "haproxy", "text"),
+    ("Wed 2026-11-25 10:00:00 UTC h sshd[7]: text", "Wed 2026-11-25 10:00:00 UTC", "h", "sshd", "text"),
+    ("Wed Nov 25 10:00:00 2026 authpriv.warn dropbear[9]: text", "Wed Nov 25 10:00:00 2026", None, "dropbear", "text"),
     ("<34>1 2003-10-11T22:14:15.003Z mymachine.example.com su - ID47 - 'su root' failed", "2003-10-11T22:14:15.003Z", "mymachine.example.com", "su", "'su root' failed"),
     ("<165>1 2003-08-24T05:14:15.000003-07:00 192.0.2.1 myproc 8710 - - %% It's time", "2003-08-24T05:14:15.000003-07:00", "192.0.2.1", "myproc", "%% It's time"),
     ('1 2003-10-11T22:14:15Z h evntslog - ID47 [a@1 iut="3\\"]" x="1"][b@1 c="d"] \ufeffAn entry', "2003-10-11T22:14:15Z", "h", "evntslog", "An entry"),

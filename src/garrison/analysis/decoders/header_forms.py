@@ -14,6 +14,8 @@
     Dec 29 10:00:01 fe80::1 prog: text                                a host that is an IPv6 address
     <34>Dec 29 10:00:01 host prog: text                               a priority that no receiver removed
     2026-12-18 15:22:52,009 fail2ban.actions    [1452]: text          no host: Python's logging
+    Wed 2026-12-18 15:02:58 UTC host sshd[12]: text                   other times before a process id: journalctl
+    haproxy[7]: text                                                  neither time nor host
     <189>52: Oct 10 12:34:56.789 UTC: host LEEF:2.0|text              any of these parts before a device's format
 
 `predecode` cuts at fixed positions, as stock decoders expect, so it cuts some of these in the middle of a word.
@@ -95,16 +97,28 @@ _RELAYED = re.compile(
     + rb" (?=<\d{1,3}>|1 \d{4}-|\d{4}-\d\d-\d\dT|[A-Z][a-z]{2} [ \d]?\d \d\d:\d\d:\d\d )"
 )
 _VSPHERE = re.compile(rb"(" + _ZONED + rb") [a-z]++ (" + _NAME + rb")\[\w++\] (?=\[Originator@)")
-_PYTHON = re.compile(rb"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}) (" + _NAME + rb") {2,}\[\d++\]: ")
+_PYTHON = re.compile(
+    rb"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}) ((?=\w++\.|\S++  )" + _NAME + rb") ++\[\d++\]: "
+)
+_TAGGED = re.compile(
+    _PRIORITY
+    + rb"(?:(?P<stamp>(?:[A-Z][a-z]{2} )?(?:"
+    + _MONTHLY
+    + rb"|\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:\.\d++)?(?: (?:UTC|[A-Z]{1,3}T))?) (?:"
+    + _FACILITY
+    + rb"|(?P<host>"
+    + _HOST
+    + rb") ))?(?P<program>[a-z][\w./-]*+)\[\d++\]: "
+)
 _DEVICE = re.compile(
     _PRIORITY
-    + rb"(?:\d++: |:)?(?:[*.]?(?P<stamp>"
+    + rb"(?:\d++: |:|1 )?(?:[*.]?(?P<stamp>"
     + _ZONED
     + rb"|"
     + _MONTHLY
-    + rb")(?:\.\d++)?(?: (?:UTC|[A-Z]{1,3}T))?:? ++(?:"
-    + _ZONED
-    + rb" )?)?(?:(?P<host>"
+    + rb")(?:\.\d++)?(?: (?:UTC|[A-Z]{1,3}T))?:? ++"
+    # a second time; rsyslog takes its start for a program and adds a blank
+    + rb"(?:(?:[\w.-]++ )?\d{4}-\d\d-\d\dT\d\d: ?[\d:.,Z+-]++ )?)?(?:(?P<host>"
     + _HOST
     # a UniFi name may contain blanks
     + rb"(?:(?: [\w-]++){1,3}(?= CEF:0\|Ubiquiti))?):? ++)?(?:: )?"
@@ -121,12 +135,17 @@ def read_header(message: bytes, *, is_decoded: bool = False) -> Header | None:
     header = _syslog_header(message)
     if header is None and is_decoded:
         return None
-    if header is not None and header.program_name not in (b"CEF", b"LEEF"):
-        return header
+    if header is not None:
+        program = header.program_name or b""
+        if program not in (b"CEF", b"LEEF") and not program[:4].isdigit():
+            return header
     found = _DEVICE.match(message)
-    if found is None or not found.end():
+    if found is not None and found.end():
+        return Header(message[found.end() :], found["stamp"], found["host"], None, False)
+    found = _TAGGED.match(message)
+    if found is None:
         return header
-    return Header(message[found.end() :], found["stamp"], found["host"], None, False)
+    return Header(message[found.end() :], found["stamp"], found["host"], found["program"], False)
 
 
 def _syslog_header(message: bytes) -> Header | None:

@@ -17,11 +17,16 @@
   <prematch type="pcre2">^pam_[a-z0-9_]+\([^)]*\): |^PAM \d+ more authentication failures?; |^PAM service\(|^(?:\(pam_\w+\) )?authentication failure; logname=</prematch>
 </decoder>
 
+<decoder name="pam">
+  <program_name type="pcre2">^unix_chkpwd$</program_name>
+  <prematch type="pcre2">^password check failed </prematch>
+</decoder>
+
 <!-- Each field has its own pattern, because most fields are empty in most lines. -->
 <decoder name="our-pam-failure">
   <parent>pam</parent>
   <prematch type="pcre2">authentication failures?; (?:logname|user|uid)=</prematch>
-  <regex type="pcre2">\brhost=(?:::ffff:)?(\S+)</regex>
+  <regex type="pcre2">^(?>.*? rhost=)(?!.* rhost=)(?:::ffff:)?(\S+)</regex>
   <order>srcip</order>
 </decoder>
 
@@ -40,6 +45,13 @@
 <decoder name="our-pam-failure">
   <parent>pam</parent>
   <regex type="pcre2">\buser=(\S+)\s*$</regex>
+  <order>dstuser</order>
+</decoder>
+
+<!-- These services pass the name of the login as the remote user. -->
+<decoder name="our-pam-failure">
+  <parent>pam</parent>
+  <regex type="pcre2"> tty=(?:dovecot|ftp) ruser=(\S+)</regex>
   <order>dstuser</order>
 </decoder>
 
@@ -82,4 +94,18 @@
   <prematch type="pcre2">^\S+ [Aa]ccess denied for user |^Invalid verification code for </prematch>
   <regex type="pcre2">^(?:\S+ [Aa]ccess denied for user `?|Invalid verification code for )([^\s':]+)(?:' from `(?:::ffff:)?(\d+\.[\d.]+|[0-9a-f]*:[0-9a-f]*:[0-9a-f:]+)'\s*$)?</regex>
   <order>dstuser, srcip</order>
+</decoder>
+
+<decoder name="our-pam-no-password">
+  <parent>pam</parent>
+  <prematch type="pcre2">auth could not identify password for </prematch>
+  <regex type="pcre2"> for \[([^\]]*)\]</regex>
+  <order>dstuser</order>
+</decoder>
+
+<decoder name="our-pam-check">
+  <parent>pam</parent>
+  <prematch type="pcre2">^password check failed </prematch>
+  <regex type="pcre2">\((.*)\)</regex>
+  <order>dstuser</order>
 </decoder>

@@ -7,7 +7,20 @@
 <!-- Test lines: recorded from OpenSSH 10.0p2. -->
 
 <decoder name="sshd">
-  <program_name type="pcre2">^sshd(?:-session|-auth)?$</program_name>
+  <program_name type="pcre2">^(?:/usr/sbin/)?sshd(?:-session|-auth)?$</program_name>
+</decoder>
+
+<!-- In a container, `sshd -e` writes no header. -->
+<decoder name="sshd">
+  <prematch type="pcre2">^(?:(?:Accepted|Failed) (?:password|publickey|keyboard-interactive/pam) for|Invalid user) .* from \S+ port \d</prematch>
+</decoder>
+
+<!-- The id of a certificate is free text. The user exists here, so the first address is the right one. -->
+<decoder name="our-sshd-certificate">
+  <parent>sshd</parent>
+  <prematch type="pcre2">^(?:Accepted|Failed|Partial) \S+ for \S+ from \S+ port \d+ ssh2: \S+-CERT </prematch>
+  <regex type="pcre2">^\w+ (\S+) for (\S+) from (?:::ffff:)?(\S+) port (\d+)</regex>
+  <order>method, dstuser, srcip, srcport</order>
 </decoder>
 
 <decoder name="our-sshd-accepted">
@@ -21,6 +34,13 @@
   <parent>sshd</parent>
   <prematch type="pcre2">^Failed \S+ for (?:invalid|illegal) user </prematch>
   <regex type="pcre2">^Failed (\S+) for (?:invalid|illegal) user (.*) from (?:::ffff:)?(\S+) port (\d+)(?: ssh2(?:: \S+ \S+)?)?\s*$</regex>
+  <order>method, srcuser, srcip, srcport</order>
+</decoder>
+
+<!-- The client chooses the text before and after the address, so a line with two addresses gives none. -->
+<decoder name="our-sshd-failed-unknown">
+  <parent>sshd</parent>
+  <regex type="pcre2">^(?!(?>.*? from ).* from )Failed (publickey) for invalid user (.*) from (?:::ffff:)?(\S+) port (\d+) ssh2: \S+-CERT </regex>
   <order>method, srcuser, srcip, srcport</order>
 </decoder>
 
@@ -142,7 +162,7 @@
 <decoder name="our-sshd-no-ident">
   <parent>sshd</parent>
   <prematch type="pcre2">^Did not receive identification string from |^Bad protocol version identification |^(?:error: )?kex_exchange_identification: |^banner exchange: |^ssh_dispatch_run_fatal: |^(?:fatal: )?Unable to negotiate with </prematch>
-  <regex type="pcre2"> (?:from|with|by) ([0-9a-fA-F.:]*[0-9a-fA-F])(?: port (\d+))?[^']*\s*$</regex>
+  <regex type="pcre2">^(?:Bad protocol version identification '.*'|[^'"]*?) (?:from|with|by) (?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])(?: port (\d+))?(?:[:\s]|$)</regex>
   <order>srcip, srcport</order>
 </decoder>
 
@@ -190,8 +210,8 @@
 
 <decoder name="our-sshd-peer">
   <parent>sshd</parent>
-  <prematch type="pcre2">^(?:fatal: )?Timeout before authentication for |^Connection from </prematch>
-  <regex type="pcre2">^(?:Connection from|(?:fatal: )?Timeout before authentication for(?: connection from)?) ([0-9a-fA-F.:]*[0-9a-fA-F])(?: port (\d+))?</regex>
+  <prematch type="pcre2">^(?:fatal: )?Timeout before authentication for |^Connection from |^Closing connection to |^Received request from |^Disconnecting \S+ port </prematch>
+  <regex type="pcre2">^(?:Connection from|Closing connection to|Received request from|Disconnecting|(?:fatal: )?Timeout before authentication for(?: connection from)?) ([0-9a-fA-F.:]*[0-9a-fA-F])(?: port (\d+))?</regex>
   <order>srcip, srcport</order>
 </decoder>
 
@@ -228,4 +248,11 @@
   <prematch type="pcre2">^User \S+ not allowed because </prematch>
   <regex type="pcre2">^User (\S+)</regex>
   <order>srcuser</order>
+</decoder>
+
+<decoder name="our-sshd-source">
+  <parent>sshd</parent>
+  <prematch type="pcre2">^\S+ Authentication tried for </prematch>
+  <regex type="pcre2">^\S+ Authentication tried for (\S+) [^(]*\((?:host=\S+ ip=)?(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
+  <order>dstuser, srcip</order>
 </decoder>

@@ -12,11 +12,17 @@
   <program_name type="pcre2">^sudo(?:-rs)?$</program_name>
 </decoder>
 
+<!-- The option `logfile` writes no program name. -->
+<decoder name="sudo">
+  <program_name type="pcre2">^$</program_name>
+  <prematch type="pcre2">^\S+ : (?:[^;]* ; ){0,4}?PWD=</prematch>
+</decoder>
+
 <!-- A reason for a refusal follows the user. TTY= is missing without a terminal; sudo-rs then writes two blanks. -->
 <decoder name="our-sudo-command">
   <parent>sudo</parent>
   <prematch type="pcre2">^\s*\S+ : (?:[^;]* ; ){0,4}? ?PWD=</prematch>
-  <regex type="pcre2">^\s*(\S+) : (?:[^;=]* ; )? ?(?:HOST=\S+ ; )?(?:TTY=(\S+) ; +)?(?:CHROOT=\S+ ; )?PWD=(.*?) ; USER=(\S+) ; (?:(?:.*? ; )??COMMAND=(.*?))?\s*$</regex>
+  <regex type="pcre2">^\s*(\S+) : (?:[^;=]* ; )? ?(?:HOST=\S+ ; )?(?:TTY=(\S+) ; +)?(?:CHROOT=\S+ ; )?PWD=(.*?)(?: ; USER=(\S+)(?: ;(?: (?:.*? ; )??COMMAND=(.*?))?)?| ;)?\s*$</regex>
   <order>srcuser, tty, pwd, dstuser, command</order>
   <fts>name, srcuser, dstuser, location</fts>
   <ftscomment>A user ran something as another user through sudo for the first time.</ftscomment>
@@ -72,6 +78,12 @@
   <parent>polkit</parent>
   <regex type="pcre2">\(owned by unix-user:([^\s)]+)\)\s*$</regex>
   <order>srcuser</order>
+</decoder>
+
+<decoder name="our-polkit-action">
+  <parent>polkit</parent>
+  <regex type="pcre2">^Operator of \S+ successfully authenticated as unix-user:(\S+)</regex>
+  <order>dstuser</order>
 </decoder>
 
 <decoder name="our-polkit-command">

@@ -27,7 +27,7 @@
 
 <!-- A packet without a header, as `journalctl -o cat` shows it. -->
 <decoder name="kernel">
-  <prematch type="pcre2">^[\w :-]{0,48}IN=\S* OUT=\S* (?:MAC|SRC|PHYSIN)=</prematch>
+  <prematch type="pcre2">^(?:\[ *\d+\.\d+\] )?[\w :-]{0,48}IN=\S* OUT=\S* (?:MAC|SRC|PHYSIN)=</prematch>
 </decoder>
 
 <!--

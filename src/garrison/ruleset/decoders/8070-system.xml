@@ -126,5 +126,5 @@
 
 <!-- Its own file has no program name. -->
 <decoder name="firewalld">
-  <prematch type="pcre2">^(?:[\d-]{10} [\d:]{8} )?ERROR: (?:COMMAND_FAILED|INVALID_(?:ZONE|SERVICE|PORT|RULE)|ZONE_CONFLICT)</prematch>
+  <prematch type="pcre2">^(?:[\d-]{10} [\d:]{8} )?ERROR: (?:COMMAND_FAILED|Failed to (?:load (?:user configuration|zone file)|apply rules)|RUNNING_BUT_FAILED|INVALID_(?:ZONE|SERVICE|PORT|RULE)|ZONE_CONFLICT)</prematch>
 </decoder>

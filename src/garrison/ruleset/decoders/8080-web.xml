@@ -10,14 +10,14 @@
 
 <decoder name="web-accesslog">
   <type>web-log</type>
-  <prematch type="pcre2">^(?:[\w.:-]++ )?(?:\d++\.[\d.]++|[0-9a-f]{0,4}:[0-9a-f]{0,4}:[0-9a-f:.]*+|[\w-]++\.[\w.-]++|localhost|unix:)(?:, [\w.:]++)* [^\s:]++ [^\[\]"]{1,256} ?\[\d\d[\w/-]{8,9}[:T ]\d\d:\d\d:\d\d[\d .:Z+-]*+\] "</prematch>
+  <prematch type="pcre2">^(?:[\w.:-]++ )?(?:\d++\.[\d.]++|[0-9a-f]{0,4}:[0-9a-f]{0,4}:[0-9a-f:.]*+|[\w-]++\.[\w.-]++|localhost|unix:)(?:, [\w.:]++)* [^\s:]++ (?:""|(?:[^"\\]|\\.)+?) ?\[\d\d[\w/-]{8,9}[:T ]\d\d:\d\d:\d\d[\d .:Z+-]*+\] "</prematch>
 </decoder>
 
 <!-- The same behind a syslog header, with any tag. -->
 <decoder name="web-accesslog">
   <program_name type="pcre2">^</program_name>
   <type>web-log</type>
-  <prematch type="pcre2">^(?:[\w.:-]++ )?(?:\d++\.[\d.]++|[0-9a-f]{0,4}:[0-9a-f]{0,4}:[0-9a-f:.]*+|[\w-]++\.[\w.-]++|localhost|unix:)(?:, [\w.:]++)* [^\s:]++ [^\[\]"]{1,256} ?\[\d\d[\w/-]{8,9}[:T ]\d\d:\d\d:\d\d[\d .:Z+-]*+\] "</prematch>
+  <prematch type="pcre2">^(?:[\w.:-]++ )?(?:\d++\.[\d.]++|[0-9a-f]{0,4}:[0-9a-f]{0,4}:[0-9a-f:.]*+|[\w-]++\.[\w.-]++|localhost|unix:)(?:, [\w.:]++)* [^\s:]++ (?:""|(?:[^"\\]|\\.)+?) ?\[\d\d[\w/-]{8,9}[:T ]\d\d:\d\d:\d\d[\d .:Z+-]*+\] "</prematch>
 </decoder>
 
 <!-- HAProxy with `option httplog`. -->
@@ -43,13 +43,13 @@
 -->
 <decoder name="web-accesslog">
   <type>web-log</type>
-  <prematch type="pcre2">^ ?\{(?=.*"(?:status|status_code|statusCode|response_status|response_code|DownstreamStatus)" ?: ?"?\d)(?=.*"(?:request|request_uri|requestUri|uri|url|path|RequestPath)" ?: ?")[^{]*?(?:"request":\{)?"(?:remote_addr|remote_ip|remoteAddr|client_addr|client_address|clientIP|ip|remoteIP|remote_host|client_ip|clientip|client|ClientHost)" ?:</prematch>
+  <prematch type="pcre2">^ ?\{(?=.*"(?:status|status_code|statusCode|response_status|response_code|DownstreamStatus)" ?: ?"?\d)(?=.*"(?:request|http_request|http_uri|request_uri|requestUri|uri|url|path|original|RequestPath)" ?: ?")[^{]*?(?:"request":\{|"(?:source|client)": ?\{ ?)?"(?:remote_addr|remote_ip|remoteAddr|client_addr|client_address|clientIP|ip|remoteIP|remote_host|client_ip|clientip|client|ClientHost)" ?:</prematch>
 </decoder>
 
 <decoder name="web-accesslog">
   <program_name type="pcre2">^</program_name>
   <type>web-log</type>
-  <prematch type="pcre2">^ ?\{(?=.*"(?:status|status_code|statusCode|response_status|response_code|DownstreamStatus)" ?: ?"?\d)(?=.*"(?:request|request_uri|requestUri|uri|url|path|RequestPath)" ?: ?")[^{]*?(?:"request":\{)?"(?:remote_addr|remote_ip|remoteAddr|client_addr|client_address|clientIP|ip|remoteIP|remote_host|client_ip|clientip|client|ClientHost)" ?:</prematch>
+  <prematch type="pcre2">^ ?\{(?=.*"(?:status|status_code|statusCode|response_status|response_code|DownstreamStatus)" ?: ?"?\d)(?=.*"(?:request|http_request|http_uri|request_uri|requestUri|uri|url|path|original|RequestPath)" ?: ?")[^{]*?(?:"request":\{|"(?:source|client)": ?\{ ?)?"(?:remote_addr|remote_ip|remoteAddr|client_addr|client_address|clientIP|ip|remoteIP|remote_host|client_ip|clientip|client|ClientHost)" ?:</prematch>
 </decoder>
 
 <decoder name="our-web-accesslog-json">
@@ -61,7 +61,7 @@
 
 <decoder name="our-web-accesslog-json">
   <parent>web-accesslog</parent>
-  <regex type="pcre2">^.*?"request" ?: ?"([A-Z]+) ((?:[^"\\ ]++|\\.| (?!HTTP/[0-9.]+"))*+)</regex>
+  <regex type="pcre2">^.*?"(?:http_)?request" ?: ?"([A-Z]+) ((?:[^"\\ ]++|\\.| (?!HTTP/[0-9.]+"))*+)</regex>
   <order>protocol, url</order>
 </decoder>
 
@@ -91,7 +91,7 @@
   <parent>web-accesslog</parent>
   <type>web-log</type>
   <prematch type="pcre2">\] "[A-Za-z_-]+ [^"\\]*(?:\\.[^"\\]*)*" \d{3} </prematch>
-  <regex type="pcre2">^(?:[\w.:-]++ (?=[\w-]*+[.:]))?(?:::ffff:)?([^\s,]++),? \S+ [^\[\]"]{1,256} ?\[[^\]]+\] "([A-Za-z_-]+) ((?:[^"\\ ]++|\\.| (?!HTTP/[0-9.]+"))*+)(?: HTTP/[0-9.]+)?" (\d{3}) </regex>
+  <regex type="pcre2">^(?:[\w.:-]++ (?=[\w-]*+[.:]))?(?:::ffff:)?([^\s,]++),? \S+ (?:""|(?:[^"\\]|\\.)+?) ?\[[^\[\]]{1,40}\] "([A-Za-z_-]+) ((?:[^"\\ ]++|\\.| (?!HTTP/[0-9.]+"))*+)(?: HTTP/[0-9.]+)?" (\d{3}) </regex>
   <order>srcip, protocol, url, id</order>
 </decoder>
 
@@ -112,7 +112,7 @@
   <parent>web-accesslog</parent>
   <type>web-log</type>
   <prematch type="pcre2">\] "[^"\\]*(?:\\.[^"\\]*)*" \d{3} </prematch>
-  <regex type="pcre2">^(?:[\w.:-]++ (?=[\w-]*+[.:]))?(?:::ffff:)?([^\s,]++),? \S+ [^\[\]"]{1,256} ?\[[^\]]+\] "([^"\\]*(?:\\.[^"\\]*)*)" (\d{3}) </regex>
+  <regex type="pcre2">^(?:[\w.:-]++ (?=[\w-]*+[.:]))?(?:::ffff:)?([^\s,]++),? \S+ (?:""|(?:[^"\\]|\\.)+?) ?\[[^\[\]]{1,40}\] "([^"\\]*(?:\\.[^"\\]*)*)" (\d{3}) </regex>
   <order>srcip, url, id</order>
 </decoder>
 
@@ -155,7 +155,7 @@
 
 <decoder name="our-apache-errorlog-line">
   <parent>apache-errorlog</parent>
-  <regex type="pcre2">\] AH0161[78]: user (.{1,128}?)(?:: authentication failure| not found)</regex>
+  <regex type="pcre2">\] AH01(?:61[78]|631|79[04]): user `?(.{1,128}?)(?:: authentication failure|: authorization failure|: password mismatch|' in realm| not found)</regex>
   <order>dstuser</order>
 </decoder>
 
@@ -180,7 +180,7 @@
 
 <decoder name="our-nginx-errorlog-line">
   <parent>nginx-errorlog</parent>
-  <regex type="pcre2">, client: (?:::ffff:)?([0-9a-fA-F.:]+), server: </regex>
+  <regex type="pcre2">^(?:\S+ \S+ \S+ \S+ \*\d+ (?:user "[^:]*?(?:: password mismatch)?|limiting .*?|[^"]*?)|(?!(?>.*?, client: ).*, client: ).*?), client: (?:::ffff:)?([0-9a-fA-F.:]+), server: </regex>
   <order>srcip</order>
 </decoder>
 
@@ -204,6 +204,10 @@
 <!-- TCP sessions and connection errors in the format `raw`, as containers write them. -->
 <decoder name="haproxy">
   <prematch type="pcre2">^[0-9a-fA-F.:]+ \[\d\d/\w+/[\d:.]+\] (?:[^\s/]+/\S+:|\S+ \S+ -?\d+/-?\d+/\+?\d+) </prematch>
+</decoder>
+
+<decoder name="haproxy">
+  <prematch type="pcre2">^(?:\[(?:WARNING|ALERT)\] +\(\d+\) : )?(?:Server \S+/\S+ is DOWN|backend \S+ has no server)</prematch>
 </decoder>
 
 <decoder name="our-haproxy-fields">

@@ -3,12 +3,12 @@
 
 <!-- Samba's audit of logins in JSON. -->
 <decoder name="samba">
-  <prematch type="pcre2">^\s*\{"timestamp": ?"[^"]*", ?"type": ?"(?:Authentication|Authorization|groupChange|passwordChange)"</prematch>
+  <prematch type="pcre2">^\s*\{"timestamp": ?"[^"]*", ?"type": ?"(?:Authentication|(?:KDC )?Authorization|dsdbChange|groupChange|passwordChange)"</prematch>
 </decoder>
 
 <decoder name="samba">
   <program_name type="pcre2">^</program_name>
-  <prematch type="pcre2">^\s*\{"timestamp": ?"[^"]*", ?"type": ?"(?:Authentication|Authorization|groupChange|passwordChange)"</prematch>
+  <prematch type="pcre2">^\s*\{"timestamp": ?"[^"]*", ?"type": ?"(?:Authentication|(?:KDC )?Authorization|dsdbChange|groupChange|passwordChange)"</prematch>
 </decoder>
 
 <decoder name="our-samba-json">

@@ -18,6 +18,14 @@
   <order>srcip, method, dstuser</order>
 </decoder>
 
+<!-- The line quotes the mail, so a line with two clients gives no address. -->
+<decoder name="our-postfix-content">
+  <parent>postfix</parent>
+  <prematch type="pcre2">^\w+: reject: (?:header|body) </prematch>
+  <regex type="pcre2">^(?>.*? from [^\s\[]*\[(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])\]; from=)(?!.*\]; from=)</regex>
+  <order>srcip</order>
+</decoder>
+
 <decoder name="our-postfix-reject">
   <parent>postfix</parent>
   <prematch type="pcre2">^\S+: (?:reject|milter-reject|reject_warning): </prematch>
@@ -52,12 +60,21 @@
 
 <!-- Dovecot's own log file has no host and no program. -->
 <decoder name="dovecot">
-  <prematch type="pcre2">^auth(?:-worker)?\([^)]*\)\S*: (?:Info|Error): </prematch>
+  <prematch type="pcre2">^auth(?:-worker)?\([^)]*\)\S*: (?:request \[\d+\]: )?(?:Info|Error): </prematch>
 </decoder>
 
 <decoder name="dovecot">
   <program_name type="pcre2">^auth(?:-worker)?(?:\(\w+\))?$</program_name>
   <prematch type="pcre2">^(?:Info|Error): </prematch>
+</decoder>
+
+<decoder name="dovecot">
+  <prematch type="pcre2">^(?:imap|pop3|managesieve|submission|lmtp|lda)\([^)]*\)\S*: (?:Info|Warning|Error|Fatal|Panic): </prematch>
+</decoder>
+
+<decoder name="dovecot">
+  <program_name type="pcre2">^(?:master|config|auth)$</program_name>
+  <prematch type="pcre2">^(?:Fatal|Panic): </prematch>
 </decoder>
 
 <decoder name="our-dovecot-auth">
@@ -69,7 +86,7 @@
 
 <decoder name="our-dovecot-session">
   <parent>dovecot</parent>
-  <prematch type="pcre2">^(?:imap|pop3|managesieve)\(</prematch>
+  <prematch type="pcre2">^(?:imap|pop3|managesieve|submission|lmtp|lda)\(\D</prematch>
   <regex type="pcre2">^\w+\(([^)]+)\)</regex>
   <order>dstuser</order>
 </decoder>

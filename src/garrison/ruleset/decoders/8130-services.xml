@@ -44,6 +44,13 @@
   <order>srcip, srcport</order>
 </decoder>
 
+<decoder name="our-named-control">
+  <parent>named</parent>
+  <prematch type="pcre2">^invalid command from |^rejected command channel </prematch>
+  <regex type="pcre2"> from (?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])#(\d+)</regex>
+  <order>srcip, srcport</order>
+</decoder>
+
 <decoder name="unbound">
   <program_name type="pcre2">^unbound$</program_name>
 </decoder>
@@ -56,18 +63,31 @@
 
 <!-- Samba with `auth_audit:3`. 8100-json.xml reads `auth_json_audit:3`. -->
 <decoder name="samba">
-  <prematch type="pcre2">^\s*Auth: \[</prematch>
+  <prematch type="pcre2">^\s*(?:Auth: \[|Successful AuthZ: \[|create_connection_session_info: |Denied connection from \S+ \()</prematch>
 </decoder>
 
 <decoder name="samba">
   <program_name type="pcre2">^</program_name>
-  <prematch type="pcre2">^\s*Auth: \[</prematch>
+  <prematch type="pcre2">^\s*(?:Auth: \[|Successful AuthZ: \[|create_connection_session_info: |Denied connection from \S+ \()</prematch>
 </decoder>
 
 <decoder name="our-samba-auth">
   <parent>samba</parent>
-  <regex type="pcre2">^\s*Auth: \[[^\]]*\] user \[[^\]]*\]\\+\[(.*?)\] at \[[^\]]*\] with \[[^\]]*\] status \[(\w+)\] workstation \[.*?\] remote host \[(?:ipv[46]:(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]):(\d+))?</regex>
-  <order>dstuser, status, srcip, srcport</order>
+  <regex type="pcre2">^\s*Auth: \[[^\]]*\] user \[(?>.*?\]\\+\[)(.*?)\] at \[[^\]]*\] with \[[^\]]*\] status \[(\w+)\] workstation </regex>
+  <order>dstuser, status</order>
+</decoder>
+
+<!-- The client chooses the names before and after the address, so a line with two addresses gives none. -->
+<decoder name="our-samba-auth">
+  <parent>samba</parent>
+  <regex type="pcre2">^(?>\s*Denied connection from \S+ \(|.*?\] [Rr]emote host \[)(?!.*\] [Rr]emote host \[)(?|ipv[46]:(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]):(\d+)|(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])\))</regex>
+  <order>srcip, srcport</order>
+</decoder>
+
+<decoder name="our-samba-auth">
+  <parent>samba</parent>
+  <regex type="pcre2">^\s*(?|Successful AuthZ: \[[^\]]*\] user \[[^\]]*\]\\+\[([^\]]*)|create_connection_session_info: user '([^']*))</regex>
+  <order>dstuser</order>
 </decoder>
 
 <!-- vsftpd, through syslog or in its own file:  [pid 563] [ana] FAIL LOGIN: Client "203.0.113.9" -->
@@ -77,6 +97,11 @@
 
 <decoder name="vsftpd">
   <prematch type="pcre2">^(?:\w{3} \w{3} [ \d]?\d [\d:]{8} \d{4} )?\[pid \d+\] .{0,200}: Client "</prematch>
+</decoder>
+
+<!-- The option `xferlog_std_format`. -->
+<decoder name="vsftpd">
+  <prematch type="pcre2">^(?:\w{3} \w{3} [ \d]\d [\d:]{8} \d{4} )?\d+ \S+ \d+ \S+ [ab] _ [io] [agr] \S+ ftp </prematch>
 </decoder>
 
 <decoder name="our-vsftpd-failed">
@@ -92,6 +117,12 @@
   <order>dstuser, status, action, srcip, file</order>
 </decoder>
 
+<decoder name="our-vsftpd-line">
+  <parent>vsftpd</parent>
+  <regex type="pcre2">^(?:\w{3} \w{3} [ \d]\d [\d:]{8} \d{4} )?\d+ (?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]) \d+ (\S+) [ab] _ ([io]) [agr] (\S+) ftp </regex>
+  <order>srcip, file, direction, dstuser</order>
+</decoder>
+
 <!-- Squid's access log in its native format. -->
 <decoder name="squid">
   <prematch type="pcre2">^(?:\d{10}\.\d{3})? *\d+ [0-9a-fA-F.:]*[0-9a-fA-F] (?:TCP_|UDP_|NONE|TAG_)\w*/\d{3} </prematch>
@@ -102,10 +133,25 @@
   <prematch type="pcre2">^(?:\d{10}\.\d{3})? *\d+ [0-9a-fA-F.:]*[0-9a-fA-F] (?:TCP_|UDP_|NONE|TAG_)\w*/\d{3} </prematch>
 </decoder>
 
+<!-- The file cache.log. -->
+<decoder name="squid">
+  <prematch type="pcre2">^[\d/]{10} [\d:.]+ kid\d+\| </prematch>
+</decoder>
+
+<decoder name="squid">
+  <program_name type="pcre2">^squid$</program_name>
+</decoder>
+
 <decoder name="our-squid-request">
   <parent>squid</parent>
   <regex type="pcre2">^(?:\d{10}\.\d{3})? *\d+ (?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]) ((?:TCP|UDP|NONE|TAG)\w*)/(\d{3}) \d+ (\S+) (\S+) (?:-|(\S+))</regex>
   <order>srcip, action, id, protocol, url, srcuser</order>
+</decoder>
+
+<decoder name="our-squid-request">
+  <parent>squid</parent>
+  <regex type="pcre2">^[^=]*SECURITY ALERT: [^=]*local=\S+ remote=\[?(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])\]?:(\d+)</regex>
+  <order>srcip, srcport</order>
 </decoder>
 
 <!-- fail2ban:  fail2ban.actions [17]: NOTICE  [sshd] Ban 203.0.113.9 -->
@@ -117,6 +163,12 @@
   <parent>fail2ban</parent>
   <regex type="pcre2">\[([\w.-]+)\] ((?:Restore |Increase )?Ban|Unban|Found|Ignore) (?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
   <order>jail, action, srcip</order>
+</decoder>
+
+<decoder name="our-fail2ban-action">
+  <parent>fail2ban</parent>
+  <regex type="pcre2">\[([\w.-]+)\] (?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]) already banned</regex>
+  <order>jail, srcip</order>
 </decoder>
 
 <!-- The DHCP server of pfSense and OPNsense. Its lines raise no alert, but tell which device had an address. -->

@@ -52,19 +52,19 @@
 
 <decoder name="our-postgresql-line">
   <parent>postgresql</parent>
-  <regex type="pcre2">^(?:(?!:  ).){0,256}?[ =:@\[](?:::ffff:)?(\d{1,3}(?:\.\d{1,3}){3})[ (,\]].{0,200}?:  </regex>
+  <regex type="pcre2">^(?:(?!:  ).){0,256}?[ =:@\[](?:::ffff:)?(\d{1,3}(?:\.\d{1,3}){3})[ (,\]](?>.{0,200}?:  )(?!.*(?:user|role|database) "[^\r\n]{0,64}\1)</regex>
   <order>srcip</order>
 </decoder>
 
 <decoder name="our-postgresql-line">
   <parent>postgresql</parent>
-  <regex type="pcre2">(?:FATAL:  (?:\w{5}: )?(?:\w+ authentication failed for user|role) "|LOG:  connection authorized: user=)([^" ]{0,64})</regex>
+  <regex type="pcre2">(?:FATAL:  (?:\w{5}: )?(?:\w+ authentication failed for user|role) "|LOG:  connection authorized: user=|LOG:  connection authenticated: (?:identity|user)=")([^" ]{0,64})</regex>
   <order>dstuser</order>
 </decoder>
 
 <decoder name="our-postgresql-line">
   <parent>postgresql</parent>
-  <regex type="pcre2">FATAL:  (?:no pg_hba\.conf entry for(?: replication connection from)?|pg_hba\.conf rejects (?:replication )?connection for) host "(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])", user "([^"]{0,64})"</regex>
+  <regex type="pcre2">^(?>.*?:  )(?:\w{5}: )?(?:no pg_hba\.conf entry for(?: replication connection from)?|pg_hba\.conf rejects (?:replication )?connection for) host "(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])", user "([^"]{0,64})"</regex>
   <order>srcip, dstuser</order>
 </decoder>
 
@@ -107,6 +107,11 @@
   <prematch type="pcre2">^\d{8} [\d:]{8},(?:[^,]*,){5}QUERY</prematch>
 </decoder>
 
+<!-- The general query log. -->
+<decoder name="mysql">
+  <prematch type="pcre2">^[\d :\t]+Connect\tAccess denied for user '</prematch>
+</decoder>
+
 <decoder name="our-mysql-line">
   <parent>mysql</parent>
   <regex type="pcre2">^[^\]]{0,64}?(N?ote|W?arning|E?RROR|S?ystem)\] </regex>
@@ -115,13 +120,13 @@
 
 <decoder name="our-mysql-line">
   <parent>mysql</parent>
-  <regex type="pcre2">Access denied for user '([^']{0,80})'@'(?:(?:::ffff:)?([^'%]{1,255})'(?: [^t]|\S|\s*$))?</regex>
+  <regex type="pcre2">^[^']*Access denied for user '(?|([^']*)(?='@'[^']*' to database ')|(.{0,400}))'@'(?:(?:::ffff:)?([^'%]{1,255})'(?: [^t]|\S|\s*$))?</regex>
   <order>dstuser, srcip</order>
 </decoder>
 
 <decoder name="our-mysql-line">
   <parent>mysql</parent>
-  <regex type="pcre2">^ ?(?:\d{8} [\d:]{8},)?[\w.-]+,(.{0,128}),(?:::ffff:)?([\w.:-]+),\d+,\d+,(FAILED_CONNECT|CONNECT|DISCONNECT),[^,]*,[^,]*,(\d+)\s*$</regex>
+  <regex type="pcre2">^ ?(?:\d{8} [\d:]{8},)?[\w.-]+,(.{0,128}),(?:::ffff:)?(?|([\w.-]+):\d+|([\w.:-]+)),\d+,\d+,(FAILED_CONNECT|CONNECT|DISCONNECT),[^,]*,[^,]*,(\d+)\s*$</regex>
   <order>dstuser, srcip, action, id</order>
 </decoder>
 
@@ -133,6 +138,12 @@
 
 <decoder name="our-mysql-line">
   <parent>mysql</parent>
-  <regex type="pcre2">^ ?(?:\d{8} [\d:]{8},)?[\w.-]+,([^,]*),(?:::ffff:)?([\w.:-]+),\d+,\d+,(QUERY)\w*,[^,]*,'(.*)',</regex>
+  <regex type="pcre2">^ ?(?:\d{8} [\d:]{8},)?[\w.-]+,([^,]*),(?:::ffff:)?(?|([\w.-]+):\d+|([\w.:-]+)),\d+,\d+,(QUERY)\w*,[^,]*,'(.*)',</regex>
   <order>srcuser, srcip, action, statement</order>
+</decoder>
+
+<decoder name="our-mysql-line">
+  <parent>mysql</parent>
+  <regex type="pcre2">^[^']*Aborted connection \d+ to db: '[^']*' user: '(?!unauthenticated')([^']*)'</regex>
+  <order>dstuser</order>
 </decoder>

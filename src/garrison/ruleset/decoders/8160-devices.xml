@@ -47,6 +47,12 @@
   <order>srcip</order>
 </decoder>
 
+<decoder name="our-cef-fields">
+  <parent>cef</parent>
+  <regex type="pcre2">^LEEF:[^|]*\|Check Point\|.*?[\t|]service=(\d+)</regex>
+  <order>dstport</order>
+</decoder>
+
 <!-- FortiGate:  date=2026-11-25 time=10:00:00 devname="gate" logid="0100032002" type="event" ... -->
 <decoder name="fortigate">
   <prematch type="pcre2">^(?:date|logver|devname|devid|i?time|timestamp|eventtime)=.{0,400}?\blogid="?\d</prematch>
@@ -90,6 +96,12 @@
   <parent>panos</parent>
   <regex type="pcre2">^(?:[^,]*,){3}THREAT,(?:(?:"(?:[^"]|"")*+"|[^,]*+),){27}(?|"((?:[^"]|"")*+)"|([^,]*+)),(?|"((?:[^"]|"")*+)"|([^,]*+)),(?:"(?:[^"]|"")*+"|[^,]*+),(\w*)</regex>
   <order>url, signature, severity</order>
+</decoder>
+
+<decoder name="our-panos-session">
+  <parent>panos</parent>
+  <regex type="pcre2">^(?:(?:"(?:[^"]|"")*+"|[^,]*+),){13}([^,]+)</regex>
+  <order>dstuser</order>
 </decoder>
 
 <decoder name="our-panos-system">
@@ -208,7 +220,7 @@
 
 <decoder name="our-cisco-firewall-line">
   <parent>cisco-firewall</parent>
-  <regex type="pcre2">(?:\b(?:src|from|for|client|IP|faddr|address:|packet:|SRC|from laddr|between|local-host|configuration:|Host|added:) |(?:denied|permitted) \w+ (?:for user \S+ )?|Peer\[|-304001: (?:\S+@)?|Remote:)(?:= |[\x3c(])?(?:[A-Za-z][\w.-]*[:/]|[\w-]+[:/])??(\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}:[0-9a-f]{0,4}:[0-9a-f:]+)(?:[/(](\d+))?</regex>
+  <regex type="pcre2">^(?:(?!Uname: ).)*?(?:\b(?:src|from|for|client|IP|faddr|address:|packet:|SRC|from laddr|between|local-host|configuration:|Host|added:) |(?:denied|permitted) \w+ (?:for user \S+ )?|Peer\[|-304001: (?:\S+@)?|Remote:)(?:= |[\x3c(])?(?:[A-Za-z][\w.-]*[:/]|[\w-]+[:/])??(\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}:[0-9a-f]{0,4}:[0-9a-f:]+)(?:[/(](\d+))?</regex>
   <order>srcip, srcport</order>
 </decoder>
 
@@ -220,14 +232,39 @@
 
 <decoder name="our-cisco-firewall-line">
   <parent>cisco-firewall</parent>
-  <regex type="pcre2">^.*: user IP = ([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
+  <regex type="pcre2">^[^%]*%\S+-1130\d\d.*: user IP = ([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
   <order>srcip</order>
 </decoder>
 
 <decoder name="our-cisco-firewall-line">
   <parent>cisco-firewall</parent>
-  <regex type="pcre2">\b(?:[Uu]ser(?:name)? (?:= |['"\x3c])|Uname: |Group \S+ User \x3c?)([^\s'",>]+)</regex>
+  <regex type="pcre2">^.*?\b(?|User \x3c([^>]{1,256})>|(?:[Uu]ser(?:name)? (?:= |['"\x3c])|Uname: |Group \S+ User (?!\x3c)|failed\. User |for user )([^\s'",>]+))</regex>
   <order>dstuser</order>
+</decoder>
+
+<decoder name="our-cisco-firewall-line">
+  <parent>cisco-firewall</parent>
+  <regex type="pcre2">^[^(]* src [^\s(]+\(\w+\\([^),]+)</regex>
+  <order>srcuser</order>
+</decoder>
+
+<!-- The audit log of Cisco Secure Firewall Management Center: `host: user@address, subsystem, action`. -->
+<decoder name="cisco-management">
+  <program_name type="pcre2">\.(?:cgi|pl)$|^sfdccsm$|^FMC</program_name>
+  <prematch type="pcre2">^(?:\[[\w-]+\] )?(?:[\w.-]+: ){0,2}[^,]+@[\w .:]+, [A-Z]</prematch>
+</decoder>
+
+<decoder name="our-cisco-management-login">
+  <parent>cisco-management</parent>
+  <prematch type="pcre2">, Login, Login </prematch>
+  <regex type="pcre2">^(?:\[[\w-]+\] )?(?:[\w.-]+: ){0,2}(.*)@(?:(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])|[\w ]+), Login, (Login \w+)</regex>
+  <order>dstuser, srcip, action</order>
+</decoder>
+
+<decoder name="our-cisco-management-action">
+  <parent>cisco-management</parent>
+  <regex type="pcre2">^(?:\[[\w-]+\] )?(?:[\w.-]+: ){0,2}([^,]*)@(?:(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])|[\w ]+), ([^,]*), (.{0,199}\S)</regex>
+  <order>srcuser, srcip, subsystem, action</order>
 </decoder>
 
 <!-- Cisco IOS. Counters, a name and a time may precede %SEC_LOGIN-4-LOGIN_FAILED: ... -->
@@ -248,7 +285,7 @@
 
 <decoder name="our-cisco-ios-fields">
   <parent>cisco-ios</parent>
-  <regex type="pcre2">^.*(?:\[Source: | from (?:host )?|vty\d+ \(|tty session \d+\(|[Ii]nitiator \()(\d+\.\d+\.\d+\.\d+|[0-9A-Fa-f]{1,4}:[0-9A-Fa-f]{0,4}:[0-9A-Fa-f:]+)</regex>
+  <regex type="pcre2">^(?!.*CFGLOG_LOGGEDCMD: User:).*(?:\[Source: | from (?:host )?|vty\d+ \(|tty session \d+\(|[Ii]nitiator \()(\d+\.\d+\.\d+\.\d+|[0-9A-Fa-f]{1,4}:[0-9A-Fa-f]{0,4}:[0-9A-Fa-f:]+)</regex>
   <order>srcip</order>
 </decoder>
 
@@ -280,6 +317,14 @@
 <decoder name="mikrotik">
   <program_name type="pcre2">^</program_name>
   <prematch type="pcre2">^(?:[\w .-]{1,80} by [\w./-]*(?:winbox|ssh|web|api|tcp-msg)[\w./()-]*:[\w.-]+@|(?:[\d-]{10} [\d:]{8} )?[a-z0-9-]+,(?:[a-z0-9-]+,)*(?:info|warning|error|critical|account)\b|denied winbox/dude connect from |login failure for user .* via [\w-]+\s*$|user \S+ logged (?:in|out) from \S+ via |(?:[\w !:-]{1,64}: )?in:\S.{0,64} out:)</prematch>
+</decoder>
+
+<!-- The client chooses the user name, so no other pattern may search this line. -->
+<decoder name="our-mikrotik-failure">
+  <parent>mikrotik</parent>
+  <prematch type="pcre2">^.{0,80}?login failure for user </prematch>
+  <regex type="pcre2">^(?>.*?login failure for user )(.*?)(?: from (?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F]))? via ([\w-]+)\s*$</regex>
+  <order>dstuser, srcip, method</order>
 </decoder>
 
 <decoder name="our-mikrotik-packet">
@@ -319,6 +364,12 @@
   <order>dstuser</order>
 </decoder>
 
+<decoder name="our-mikrotik-line">
+  <parent>mikrotik</parent>
+  <regex type="pcre2">^(?:\S+ )?user (\S+) (?:added|changed|removed) by </regex>
+  <order>dstuser</order>
+</decoder>
+
 <!-- pfSense and OPNsense. The packet rules of 8150-kernel.xml judge filterlog. -->
 <decoder name="filterlog">
   <program_name type="pcre2">^filterlog$</program_name>
@@ -344,8 +395,14 @@
 
 <decoder name="our-pfsense-fields">
   <parent>pfsense</parent>
-  <regex type="pcre2">^(?|.*' from:? ([0-9a-fA-F.:]*[0-9a-fA-F])|(?:.{0,200}?Change: |\s*user )[^\s@]+@([0-9a-fA-F.:]*[0-9a-fA-F]))</regex>
+  <regex type="pcre2">^(?|.*' from:? ([0-9a-fA-F.:]*[0-9a-fA-F])|(?:.{0,200}?Change: |\s*user (?!.* authenticat))[^\s@]+@([0-9a-fA-F.:]*[0-9a-fA-F]))</regex>
   <order>srcip</order>
+</decoder>
+
+<decoder name="our-pfsense-fields">
+  <parent>pfsense</parent>
+  <regex type="pcre2">^\S+ Configuration Change: ([^\s@]+)@</regex>
+  <order>srcuser</order>
 </decoder>
 
 <decoder name="sshguard">
@@ -387,13 +444,13 @@
 
 <decoder name="our-vsphere-fields">
   <parent>vsphere</parent>
-  <regex type="pcre2">^.{0,600}?(?|password for user (.{1,256}) from ([0-9a-fA-F.:]*[0-9a-fA-F])|(?:Cannot login(?: user)?|[ \["]User) (\S{1,256})@([0-9a-fA-F.:]*[0-9a-fA-F])(?:[\]:\s]|$)|(?:Failed|Successful) login (\S+) from ([0-9a-fA-F.:]*[0-9a-fA-F])|SSH (?:login has failed|session was opened) for .(\S+)@([0-9a-fA-F.:]*[0-9a-fA-F])|Authentication of user (\S+) |user account .([^\s\x27]+). has been locked)</regex>
+  <regex type="pcre2">^.{0,600}?(?|password for user (.{1,256}) from ([0-9a-fA-F.:]*[0-9a-fA-F])|Cannot login(?: user)? (.{1,256})@(?:::ffff:)?([0-9a-fA-F.:]*[0-9a-fA-F])(?:[\]:\s]|$)|[ \["]User (\S{1,256})@([0-9a-fA-F.:]*[0-9a-fA-F])(?:[\]:\s]|$)|(?:Failed|Successful) login (\S+) from ([0-9a-fA-F.:]*[0-9a-fA-F])|SSH (?:login has failed|session was (?:opened|closed)) for .(\S+)@([0-9a-fA-F.:]*[0-9a-fA-F])|Authentication of user (\S+) |user account .([^\s\x27]+). has been locked)</regex>
   <order>dstuser, srcip</order>
 </decoder>
 
 <decoder name="our-vsphere-fields">
   <parent>vsphere</parent>
-  <regex type="pcre2">\[vim\.event\.(\w+)\]</regex>
+  <regex type="pcre2">^.*?\[(?|vim\.event\.(\w+)|(esx\.[\w.]+))\]</regex>
   <order>id</order>
 </decoder>
 
@@ -401,6 +458,12 @@
   <parent>vsphere</parent>
   <regex type="pcre2">^\[([\w.@\\-]+)\]: (.*\S)</regex>
   <order>srcuser, command</order>
+</decoder>
+
+<decoder name="our-vsphere-fields">
+  <parent>vsphere</parent>
+  <regex type="pcre2">^(?|[^\[]*\[Originator@[^\]]* user=([^\s\]]+)|\s*Event (?:\[[^\]]*\] ){5}\[([^\]]+))</regex>
+  <order>srcuser</order>
 </decoder>
 
 <!-- Proxmox VE, Backup Server and Mail Gateway. -->

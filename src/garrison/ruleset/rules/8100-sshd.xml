@@ -96,8 +96,9 @@
 
   <rule id="200109" level="8">
     <if_sid>200100</if_sid>
-    <match>Too many authentication failures|^error: maximum authentication attempts exceeded</match>
+    <regex type="pcre2">^Disconnecting.*: Too many authentication failures|^error: maximum authentication attempts exceeded</regex>
     <throttle timeframe="3600" series="login">srcip</throttle>
+    <alias name="dstuser">srcuser</alias>
     <description>sshd: a connection was closed after too many failed logins.</description>
     <mitre>
       <id>T1110</id>
@@ -190,13 +191,15 @@
   <rule id="200117" level="0">
     <if_sid>200100</if_sid>
     <match>^Received disconnect from |^error: Received disconnect from |^Connection closed by |^Connection reset by |^Disconnected from |^Postponed |^Connection from |^Starting session: |^Timeout, client not responding</match>
+    <alias name="dstuser">srcuser</alias>
     <description>sshd: a connection opened or closed.</description>
   </rule>
 
   <rule id="200118" level="5">
     <if_sid>200100</if_sid>
-    <match>not allowed because |ROOT LOGIN REFUSED|^refused connect from |^administratively prohibited connection </match>
+    <match>not allowed because |ROOT LOGIN REFUSED|^error: PAM: User account has expired |^error: PAM: Permission denied |^refused connect from |^administratively prohibited connection </match>
     <throttle timeframe="3600" series="login">srcip</throttle>
+    <alias name="dstuser">srcuser</alias>
     <description>sshd: the configuration forbids a login that was tried from $(srcip).</description>
     <mitre>
       <id>T1021.004</id>
@@ -302,7 +305,6 @@
   <rule id="200129" level="4">
     <if_sid>200117</if_sid>
     <regex type="pcre2">^(?:Connection (?:closed|reset) by|Disconnected from) authenticating user </regex>
-    <alias name="dstuser">srcuser</alias>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>sshd: $(srcip) tried to log in as $(dstuser) and disconnected.</description>
     <group>access_denied,pci_dss_10.2.4,</group>
@@ -327,7 +329,7 @@
 
   <rule id="200132" level="7">
     <if_sid>200100</if_sid>
-    <match>beginning MaxStartups throttling</match>
+    <match>^beginning MaxStartups throttling|^error: beginning MaxStartups throttling</match>
     <throttle timeframe="3600" />
     <description>sshd: too many unauthenticated connections; the server drops new ones.</description>
     <mitre><id>T1499</id></mitre>
@@ -353,7 +355,7 @@
 
   <rule id="200135" level="5">
     <if_sid>200100</if_sid>
-    <match>^refused local port forward: |^refused streamlocal port forward: </match>
+    <match>^Received request from |^refused local port forward: |^refused streamlocal port forward: </match>
     <throttle timeframe="3600" />
     <description>sshd: a user tried to open a forbidden tunnel.</description>
     <mitre><id>T1572</id></mitre>
@@ -375,5 +377,13 @@
     <throttle timeframe="3600" />
     <description>sshd: the server cannot start or cannot load a PAM module.</description>
     <group>service_availability,</group>
+  </rule>
+
+  <rule id="200151" level="8">
+    <if_sid>200100</if_sid>
+    <regex type="pcre2">^\S+ Authentication tried for </regex>
+    <throttle timeframe="3600">srcip, dstuser</throttle>
+    <description>sshd: a valid key of $(dstuser) was used from the forbidden address $(srcip).</description>
+    <group>access_denied,</group>
   </rule>
 </group>

@@ -29,7 +29,7 @@
 
   <rule id="200303" level="5">
     <if_sid>200300</if_sid>
-    <regex type="pcre2">^(?:\s*\S+ : |@cee:.{0,80}"reason":")(?:\d+ incorrect password attempt|a password is required)</regex>
+    <regex type="pcre2">^(?:\s*\S+ : |@cee:.{0,80}"reason":")(?:\d+ incorrect password attempt|a (?:password|terminal) is required)</regex>
     <description>sudo: $(srcuser) gave a wrong password.</description>
     <mitre>
       <id>T1548.003</id>
@@ -284,6 +284,13 @@
     <description>The user $(dstuser) got the user id of root.</description>
     <mitre><id>T1098</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="200441" level="5">
+    <if_sid>200439</if_sid>
+    <match>^can't view or modify password information</match>
+    <description>passwd: a user tried to change the password of another user.</description>
+    <group>access_denied,</group>
   </rule>
 </group>
 

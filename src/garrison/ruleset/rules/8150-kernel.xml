@@ -93,7 +93,7 @@
 
   <rule id="200610" level="7">
     <if_sid>200600</if_sid>
-    <match>I/O error, dev |Buffer I/O error on |EXT4-fs error |XFS (|Remounting filesystem read-only|Medium Error</match>
+    <regex type="pcre2">(?i)I/O error, dev |Buffer I/O error on |EXT4-fs error |XFS \(.*(?:error|corrupt|fail|shut|Mounting |clean mount)|Remounting filesystem read-only|Medium Error</regex>
     <throttle timeframe="3600">device</throttle>
     <description>kernel: a disk or file system fails.</description>
     <group>service_availability,</group>
@@ -197,6 +197,7 @@
   <rule id="200623" level="8">
     <if_sid>200600</if_sid>
     <regex type="pcre2">Loading of (?:unsigned )?module[^\r\n]{0,64} is rejected|Lockdown: [^\r\n]{0,128} is restricted|Loading of unsigned module is restricted</regex>
+    <match negate="yes">: hibernation is restricted</match>
     <description>kernel: it refuses a module, or it was locked against such changes.</description>
     <mitre>
       <id>T1547.006</id>

@@ -8,7 +8,7 @@
 
   <rule id="200701" level="5">
     <if_sid>200700</if_sid>
-    <match>: Failed with result |Failed to start </match>
+    <match>: Watchdog timeout |: Failed with result |Failed to start </match>
     <throttle timeframe="3600" series="unit">unit</throttle>
     <description>systemd: $(unit) failed.</description>
     <group>service_availability,pci_dss_10.6.1,</group>

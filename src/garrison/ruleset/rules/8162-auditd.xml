@@ -54,6 +54,7 @@
     <if_sid>202100</if_sid>
     <field name="audit.type" type="pcre2">^ANOM_PROMISCUOUS$</field>
     <regex type="pcre2"> prom=256\b</regex>
+    <match type="pcre2" negate="yes"> dev=(?:veth|vnet\d|tap\d)</match>
     <description>auditd: an interface entered promiscuous mode.</description>
     <mitre>
       <id>T1040</id>
@@ -71,7 +72,7 @@
   <rule id="202107" level="5">
     <if_sid>202100</if_sid>
     <field name="audit.type" type="pcre2">^(?:USER_)?AVC$</field>
-    <match>denied</match>
+    <match>apparmor="DENIED"| denied </match>
     <throttle timeframe="3600">profile, action, file</throttle>
     <description>auditd: AppArmor or SELinux denied an access of $(audit.command).</description>
     <group>access_denied,nist_800_53_AC.6,</group>
@@ -172,5 +173,30 @@
     <throttle timeframe="3600">audit.exe</throttle>
     <description>auditd: seccomp killed $(audit.exe) for a forbidden system call.</description>
     <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="202119" level="6">
+    <if_sid>202100</if_sid>
+    <match>apparmor="STATUS" operation="profile_remove"</match>
+    <throttle timeframe="3600" />
+    <description>auditd: an AppArmor profile was removed.</description>
+    <group>protection_off,</group>
+  </rule>
+
+  <rule id="202120" level="3">
+    <if_sid>202100</if_sid>
+    <field name="audit.type" type="osmatch">^USER_LOGIN$</field>
+    <field name="audit.res" type="osmatch">^success$</field>
+    <throttle timeframe="3600">audit.auid, srcip?</throttle>
+    <description>auditd: the user with id $(audit.auid) logged in.</description>
+    <group>service_login_accepted,authentication_success,</group>
+  </rule>
+
+  <rule id="202121" level="3">
+    <if_sid>202100</if_sid>
+    <field name="audit.type" type="osmatch">^USER_CMD$</field>
+    <field name="audit.res" type="osmatch">^success$</field>
+    <throttle timeframe="3600">audit.auid</throttle>
+    <description>auditd: the user with id $(audit.auid) ran a command through sudo.</description>
   </rule>
 </group>

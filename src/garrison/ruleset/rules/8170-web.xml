@@ -7,11 +7,12 @@
   <rule id="201000" level="1" accuracy="0" noalert="1">
     <category>web-log</category>
     <decoded_as>web-accesslog</decoded_as>
-    <alias name="srcip">remote_addr, remote_ip, remoteIP, remote_host, client_ip, clientip, client, ClientHost, remoteAddr, client_addr, client_address, clientIP, ip, request.remote_ip</alias>
-    <alias name="url">request_uri, requestUri, uri, path, request, RequestPath, request.uri</alias>
-    <alias name="id">status, status_code, statusCode, response_status, response_code, DownstreamStatus</alias>
-    <alias name="protocol">request_method, method, RequestMethod, request.method</alias>
-    <alias name="user_agent">http_user_agent, userAgent, agent</alias>
+    <alias name="srcip">remote_addr, remote_ip, remoteIP, remote_host, client_ip, clientip, client, ClientHost, remoteAddr, client_addr, client_address, clientIP, ip, request.remote_ip, source.ip, client.ip</alias>
+    <alias name="url">request_uri, requestUri, http_uri, uri, path, request, RequestPath, request.uri, url.original, url.path</alias>
+    <alias name="id">status, status_code, statusCode, response_status, response_code, DownstreamStatus, http.response.status_code</alias>
+    <alias name="protocol">request_method, method, RequestMethod, request.method, http.request.method</alias>
+    <alias name="user_agent">http_user_agent, userAgent, agent, user_agent.original</alias>
+    <alias name="srcuser">remote_user, remoteUser, ClientUsername</alias>
     <description>Web access: all requests.</description>
   </rule>
 
@@ -29,7 +30,7 @@
 
   <rule id="201002" level="7">
     <if_sid>201000</if_sid>
-    <url type="pcre2">(?i)union(?:[\s+]|%20|%09|%0a|/\*.*?\*/|%2f%2a)+(?:all(?:[\s+]|%20)+)?select|(?:'|%27|%22)(?:[\s+]|%20)*(?:or|and)(?:[\s+]|%20)+\S{0,32}?(?:=|%3d|like)|\d(?:[\s+]|%20)+(?:or|and)(?:[\s+]|%20)+\d+(?:=|%3d)\d|(?:;|%3b)(?:[\s+]|%20)*drop(?:[\s+]|%20)+table|information_schema|xp_cmdshell|(?:sleep|benchmark|pg_sleep|extractvalue|updatexml)(?:\(|%28)|waitfor(?:[\s+]|%20)+delay</url>
+    <url type="pcre2">(?i)union(?:[\s+]|%20|%09|%0a|/\*.*?\*/|%2f%2a)+(?:all(?:[\s+]|%20)+)?select|(?:'|%27|%22)(?:[\s+]|%20)*(?:or|and)(?:[\s+]|%20)+\S{0,32}?(?:=|%3d|like)|\d(?:[\s+]|%20)+(?:or|and)(?:[\s+]|%20)+\d+(?:=|%3d)\d|(?:;|%3b)(?:[\s+]|%20)*drop(?:[\s+]|%20)+table|information_schema|(?:'|%27)(?:\)|%29|[\s+]|%20)*(?:--(?:[\s+\x26-]|%20|$)|order(?:[\s+]|%20)+by)|xp_cmdshell|(?:sleep|benchmark|pg_sleep|extractvalue|updatexml)(?:\(|%28)|waitfor(?:[\s+]|%20)+delay</url>
     <throttle timeframe="3600" series="web-attack">srcip</throttle>
     <description>Web attack: $(srcip) tries to inject SQL.</description>
     <mitre>
@@ -63,7 +64,7 @@
 
   <rule id="201005" level="8">
     <if_sid>201000</if_sid>
-    <url type="pcre2">(?i)(?:[;|`]|%3b|%7c|%60|\$\(|%24%28|%0a)(?:[\s+]|%20)*(?:/(?:usr/)?bin/)?(?:wget|curl|nc|ncat|bash|sh|cat|id|uname|whoami|powershell|cmd\.exe|ping)(?:[\s+;|&)]|%20|%3b|$)|php(?:://|%3a%2f%2f)(?:input|filter)|auto_prepend_file|allow_url_include|data:[^,]{0,32};base64</url>
+    <url type="pcre2">(?i)(?:[;|`]|%3b|%7c|%60|\$\(|%24%28|%0a)(?:[\s+]|%20)*(?:/(?:usr/)?bin/)?(?:wget|curl|nc|ncat|bash|sh|cat|id|uname|whoami|powershell|cmd\.exe|ping)(?:[\s+;|&)]|%20|%3b|$)|php(?:://|%3a%2f%2f)(?:input|filter)|auto_prepend_file|[?\x26](?:cmd|exec|command)=(?:whoami|id|uname|cat|ls|wget|curl)(?:[\s+;\x26]|%20|$)|invokefunction|class\.module\.classLoader|java\.lang\.Runtime|allow_url_include|data:[^,]{0,32};base64</url>
     <throttle timeframe="3600" series="web-attack">srcip</throttle>
     <description>Web attack: $(srcip) tries to run a command.</description>
     <mitre>
@@ -75,7 +76,7 @@
 
   <rule id="201006" level="6">
     <if_sid>201000</if_sid>
-    <url type="pcre2">(?i)/\.(?:env|git/|svn/|aws/|ssh/|htaccess|htpasswd)|/wp-config\.php|/phpunit/|/cgi-bin/(?:\.|luci|test|printenv)|/boaform/|/hnap1|/manager/html|/solr/admin|/actuator/|/(?:phpmyadmin|pma|myadmin)\b|/shell\.php|/(?:c99|r57)\.php|/owa/auth/</url>
+    <url type="pcre2">(?i)/\.(?:env|git/|svn/|aws/|ssh/|htaccess|htpasswd)|/wp-config\.php|/(?:backup|dump|database|db)\.sql|/phpinfo\.php|/WEB-INF/|/id_(?:rsa|ed25519)\b|/phpunit/|/cgi-bin/(?:\.|luci|test|printenv)|/boaform/|/hnap1|/manager/html|/solr/admin|/actuator/(?:env|heapdump|threaddump|gateway|jolokia|configprops|beans|mappings|loggers|shutdown|httptrace|httpexchanges)|/(?:phpmyadmin|pma|myadmin)\b|/shell\.php|/(?:c99|r57)\.php|/owa/auth/</url>
     <throttle timeframe="3600" series="web-attack">srcip</throttle>
     <description>Web attack: $(srcip) looks for a known vulnerability.</description>
     <mitre>
@@ -86,7 +87,7 @@
 
   <rule id="201007" level="6">
     <if_sid>201000</if_sid>
-    <field name="user_agent" type="pcre2">(?i)sqlmap|nikto|nmap scripting|masscan|zgrab|gobuster|dirbuster|feroxbuster|wpscan|nuclei|acunetix|nessus|openvas|havij|arachni|hydra</field>
+    <field name="user_agent" type="pcre2">(?i)sqlmap|fuzz faster|wfuzz|dirsearch|commix|whatweb|netsparker|nikto|nmap scripting|masscan|zgrab|gobuster|dirbuster|feroxbuster|wpscan|nuclei|acunetix|nessus|openvas|havij|arachni|hydra</field>
     <throttle timeframe="3600" series="web-attack">srcip</throttle>
     <description>Web attack: $(srcip) uses an attacker's tool ($(user_agent)).</description>
     <mitre>
@@ -251,6 +252,12 @@
     <id>^408$</id>
     <url type="pcre2">^-?$</url>
     <description>Web access: $(srcip) opened a connection and sent no request.</description>
+  </rule>
+
+  <rule id="201026" level="2">
+    <if_sid>201020</if_sid>
+    <id>^499$</id>
+    <description>Web access: $(srcip) closed the connection before the answer.</description>
   </rule>
 </group>
 
@@ -428,7 +435,7 @@
 
   <rule id="201126" level="0">
     <if_sid>201121</if_sid>
-    <match>(2: No such file or directory)</match>
+    <regex type="pcre2">^\S+ \S+ \S+ \S+ (?:\*\d+ )?(?:\w+\(\) )?".*\(2: No such file or directory\)</regex>
     <description>nginx: a file is not there; the access log counts it.</description>
   </rule>
 
@@ -451,7 +458,7 @@
 
   <rule id="201129" level="2">
     <if_sid>201122</if_sid>
-    <match>SSL_do_handshake() failed</match>
+    <match>SSL_do_handshake() failed|SSL_read() failed</match>
     <description>nginx: a TLS handshake with $(srcip) failed.</description>
   </rule>
 </group>
@@ -485,5 +492,13 @@
     <description>HAProxy: a TLS handshake with $(srcip) failed.</description>
     <mitre><id>T1046</id></mitre>
     <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="201144" level="4">
+    <if_sid>201140</if_sid>
+    <regex type="pcre2">^\S+ \S+ \S+ \S+ \S+ \d+ PR </regex>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>HAProxy: a rule rejected a connection of $(srcip).</description>
+    <group>access_denied,</group>
   </rule>
 </group>

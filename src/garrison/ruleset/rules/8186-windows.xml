@@ -11,7 +11,7 @@
     <if_sid>203099</if_sid>
     <field name="win.system.channel" type="osmatch">^Security$</field>
     <alias name="srcip">win.eventdata.ipAddress, win.eventdata.sourceAddress, win.eventdata.clientAddress</alias>
-    <alias name="dstuser">win.eventdata.targetUserName, win.eventdata.accountName</alias>
+    <alias name="dstuser">win.eventdata.memberName, win.eventdata.memberSid, win.eventdata.targetUserName, win.eventdata.oldTargetUserName, win.eventdata.accountName</alias>
     <alias name="srcuser">win.eventdata.subjectUserName, win.logFileCleared.subjectUserName</alias>
     <description>Windows: all events of the security log.</description>
   </rule>
@@ -365,6 +365,49 @@
     <mitre><id>T1098</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
   </rule>
+
+  <rule id="203142" level="2">
+    <if_sid>203127</if_sid>
+    <field name="win.system.eventID" type="osmatch">^4735$|^4737$|^4755$</field>
+    <field name="win.eventdata.subjectUserSid" type="osmatch">^S-1-5-18$</field>
+    <options>no_full_log</options>
+    <description>Windows refreshed the group $(win.eventdata.targetUserName) by itself.</description>
+  </rule>
+
+  <rule id="203144" level="7">
+    <if_sid>203100</if_sid>
+    <field name="win.system.eventID" type="osmatch">^4768$</field>
+    <field name="win.eventdata.preAuthType" type="osmatch">^0$</field>
+    <field name="win.eventdata.status" type="osmatch">^0x0$</field>
+    <throttle timeframe="3600">dstuser, srcip?</throttle>
+    <options>no_full_log</options>
+    <description>Windows: $(srcip) got a ticket for $(dstuser) without a password.</description>
+    <mitre><id>T1558.004</id></mitre>
+    <group>attack,</group>
+  </rule>
+
+  <rule id="203145" level="8">
+    <if_sid>203100</if_sid>
+    <field name="win.system.eventID" type="osmatch">^5145$</field>
+    <field name="win.eventdata.shareName" type="pcre2">(?i)\\(?:ADMIN|C)\$$</field>
+    <field name="win.eventdata.relativeTargetName" type="pcre2">(?i)\.(?:exe|dll|bat|ps1)$</field>
+    <field name="win.eventdata.accessMask" type="pcre2">(?i)[2367abef]$</field>
+    <throttle timeframe="3600">srcip, srcuser, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Windows: $(srcuser) asked to write a program to an administrative share from $(srcip).</description>
+    <mitre><id>T1021.002</id></mitre>
+    <group>attack,</group>
+  </rule>
+
+  <rule id="203146" level="8">
+    <if_sid>203100</if_sid>
+    <field name="win.system.eventID" type="osmatch">^4950$</field>
+    <field name="win.eventdata.settingType" type="pcre2">^Enable Windows</field>
+    <field name="win.eventdata.settingValue" type="osmatch">^No$</field>
+    <options>no_full_log</options>
+    <description>Windows: the firewall was switched off on $(win.system.computer).</description>
+    <group>protection_off,</group>
+  </rule>
 </group>
 
 <group name="windows,windows_system,">
@@ -433,7 +476,7 @@
   <rule id="203156" level="0">
     <if_sid>203118, 203151</if_sid>
     <field name="win.eventdata.serviceName" type="pcre2">_[0-9a-f]{4,8}$</field>
-    <field name="image" type="pcre2">(?i)^C:\\+Windows\\+system32\\+svchost\.exe -k \w+(?: -p)?$</field>
+    <field name="image" type="pcre2">(?i)^C:\\+Windows\\+system32\\+(?:svchost\.exe -k \w+(?: -p)?|CredentialEnrollmentManager\.exe)$</field>
     <description>Windows started a service for a user session.</description>
   </rule>
 
@@ -453,6 +496,16 @@
     <throttle timeframe="3600">win.eventdata.param1, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: the service $(win.eventdata.param1) crashed.</description>
+    <group>service_availability,</group>
+  </rule>
+
+  <rule id="203159" level="4">
+    <if_sid>203150</if_sid>
+    <field name="win.system.eventID" type="osmatch">^7000$</field>
+    <field name="win.system.providerName" type="osmatch">^Service Control Manager$</field>
+    <throttle timeframe="3600">win.eventdata.param1, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Windows: the service $(win.eventdata.param1) could not start.</description>
     <group>service_availability,</group>
   </rule>
 </group>
@@ -516,6 +569,14 @@
     <description>Windows: the scheduled task $(win.eventdata.taskName) was registered.</description>
     <mitre><id>T1053.005</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="203143" level="2">
+    <if_sid>203126, 203180</if_sid>
+    <field name="win.eventdata.taskName" type="pcre2">^\\+Microsoft\\+Windows\\+(?:UpdateOrchestrator|WindowsUpdate|InstallService|GroupPolicy)\\</field>
+    <regex type="pcre2">"(?:subjectUserSid|userContext)":"(?:S-1-5-18|NT AUTHORITY\\+(?i:system)|[^"]*\$)"</regex>
+    <options>no_full_log</options>
+    <description>Windows maintained its own update task $(win.eventdata.taskName).</description>
   </rule>
 </group>
 
@@ -632,6 +693,27 @@
     <options>no_full_log</options>
     <description>Sysmon: it blocked a file operation or failed (event $(win.system.eventID)).</description>
   </rule>
+
+  <rule id="203211" level="9">
+    <if_sid>203200</if_sid>
+    <field name="win.system.eventID" type="osmatch">^13$</field>
+    <regex type="pcre2">(?i)\\(?:(?:UseLogonCredential|DisableAntiSpyware|Disable(?:Realtime|Behavior)Monitoring|DisableIOAVProtection|LocalAccountTokenFilterPolicy)","details":"DWORD \(0x0+1\)|(?:EnableLUA|RunAsPPL|EnableFirewall|fDenyTSConnections|EnableScriptBlockLogging|DisableRestrictedAdmin)","details":"DWORD \(0x0+\)|Windows Defender\\+Exclusions\\+\w+\\|Classes\\+(?:ms-settings|mscfile)\\+shell\\)|_Classes\\+(?:ms-settings|mscfile)\\+shell\\</regex>
+    <throttle timeframe="3600">win.eventdata.targetObject, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Sysmon: $(win.eventdata.image) weakened a protection in the registry: $(win.eventdata.targetObject).</description>
+    <mitre><id>T1112</id></mitre>
+    <group>protection_off,</group>
+  </rule>
+
+  <rule id="203212" level="9">
+    <if_sid>203200</if_sid>
+    <field name="win.system.eventID" type="osmatch">^17$|^18$</field>
+    <field name="win.eventdata.pipeName" type="pcre2">(?i)^\\+(?:MSSE-\d+-server|postex_|msagent_|PSEXESVC|PAExec|RemCom_|csexecsvc|lsadump)</field>
+    <throttle timeframe="3600">win.eventdata.image, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Sysmon: $(win.eventdata.image) uses the pipe of a remote execution tool.</description>
+    <group>attack,</group>
+  </rule>
 </group>
 
 <!-- Commands from Sysmon event 1, Security event 4688 and PowerShell event 4104. Sigma rules detect many more. -->
@@ -648,7 +730,7 @@
 
   <rule id="203221" level="10">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)(?:powershell|pwsh).{0,200} [-/]e(?:c|n[a-z]*)? +"?[a-z0-9+/]{4}</field>
+    <field name="command" type="pcre2">(?i)(?:powershell|pwsh).{0,200} [-/]e(?:c|n|nc|nco|ncod|ncode[a-z]*)? +"?[a-z0-9+/]{4}</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) runs encoded PowerShell code.</description>
@@ -678,7 +760,7 @@
 
   <rule id="203224" level="12">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)sekurlsa::|lsadump::|mimikatz|comsvcs.{0,20}(?:minidump|#24)|procdump.{0,60}lsass|\breg(?:\.exe)?"? +save +"?(?:hklm|hkey_local_machine)\\+(?:sam|security|system)\b|ntdsutil.{0,80}ifm|\\ntds\.dit</field>
+    <field name="command" type="pcre2">(?i)sekurlsa::|lsadump::|mimikatz|kerberos::|kerberoast|asreproast|\basktgt |lazagne|nanodump|secretsdump|comsvcs.{0,20}(?:minidump|#24)|procdump.{0,60}lsass|\breg(?:\.exe)?"? +save +"?(?:hklm|hkey_local_machine)\\+(?:sam|security|system)\b|ntdsutil.{0,80}ifm|\\ntds\.dit</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) reads stored passwords.</description>
@@ -688,7 +770,7 @@
 
   <rule id="203225" level="10">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)wevtutil(?:\.exe)?"? +(?:cl|clear-log) |Clear-EventLog +[-\w]|auditpol.{0,80}(?:/clear|:disable)|-MpPreference .{0,80}-(?:Disable|Exclusion)|advfirewall +set .{0,30}state +off|fsutil.{0,20}deletejournal</field>
+    <field name="command" type="pcre2">(?i)wevtutil(?:\.exe)?"? +(?:cl|clear-log) |Clear-EventLog +[-\w]|auditpol.{0,80}(?:/clear|:disable)|-MpPreference .{0,80}-(?:Disable|Exclusion)|advfirewall +set .{0,30}state +off|fsutil.{0,20}deletejournal|\b(?:(?:sc|net1?)(?:\.exe)?"? +(?:stop|delete|config)|Stop-Service(?: +-Name)?) +"?(?:WinDefend|Sense|EventLog|MpsSvc|Sysmon|Wazuh)|fltmc.{0,10}unload|sysmon(?:64)?(?:\.exe)?"? +-u|amsiInitFailed|-RemoveDefinitions</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) clears logs or disables a protection.</description>
@@ -718,11 +800,41 @@
 
   <rule id="203228" level="10">
     <if_sid>203220</if_sid>
-    <field name="parent_image" type="pcre2">(?i)\\(?:winword|excel|powerpnt|outlook|onenote|acrord32|w3wp|httpd|nginx|sqlservr|tomcat\d*)\.exe$</field>
+    <field name="parent_image" type="pcre2">(?i)\\(?:winword|fodhelper|computerdefaults|eventvwr|sdclt|eqnedt32|mshta|excel|powerpnt|outlook|onenote|acrord32|w3wp|httpd|nginx|sqlservr|tomcat\d*)\.exe$</field>
     <field name="image" type="pcre2">(?i)\\(?:cmd|powershell|pwsh|[wc]script|mshta|regsvr32|certutil)\.exe$</field>
     <options>no_full_log</options>
     <description>Windows: $(parent_image) started the shell or script host $(image).</description>
     <mitre><id>T1059</id></mitre>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="203229" level="7">
+    <if_sid>203220</if_sid>
+    <field name="command" type="pcre2">(?i)process +call +create|\bp[sa]exec(?:64)?(?:\.exe)?"? .{0,60}\\\\|\bwinrs(?:\.exe)?"? +[-/]r:|127\.0\.0\.1\\+(?:ADMIN|C)\$\\+__|portproxy +add|Net\.Sockets\.TCPClient.{0,200}GetStream|\bnc(?:at|64)?(?:\.exe)?"? .{0,60}-e +(?:cmd|powershell)</field>
+    <throttle timeframe="3600">command, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Windows: a command on $(win.system.computer) starts a remote process, a remote shell or a tunnel.</description>
+    <mitre><id>T1021</id></mitre>
+    <group>attack,</group>
+  </rule>
+
+  <rule id="203230" level="9">
+    <if_sid>203220</if_sid>
+    <field name="image" type="pcre2">(?i)\\(?:svchost|lsass|csrss|smss|winlogon|wininit|services|spoolsv)\.exe$</field>
+    <field name="image" type="pcre2" negate="yes">(?i)^[A-Z]:\\+Windows\\+(?:System32|SysWOW64|WinSxS\\+[^\\]+)\\+\w+\.exe$</field>
+    <throttle timeframe="3600">image, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Windows: $(image) has the name of a system process but runs from another folder.</description>
+    <mitre><id>T1036.005</id></mitre>
+    <group>attack,</group>
+  </rule>
+
+  <rule id="203231" level="6">
+    <if_sid>203220</if_sid>
+    <field name="command" type="pcre2">(?i)\b(?:iwr|Invoke-WebRequest|Start-BitsTransfer|curl|wget)(?:\.exe)?"? .{0,300}-(?:o|OutFile|output|Destination) +\S{1,200}\.(?:exe|dll|ps1|bat|vbs|hta)\b</field>
+    <throttle timeframe="3600">command, win.system.computer?</throttle>
+    <options>no_full_log</options>
+    <description>Windows: a command on $(win.system.computer) downloads a program.</description>
+    <mitre><id>T1105</id></mitre>
   </rule>
 </group>

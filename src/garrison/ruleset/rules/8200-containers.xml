@@ -39,6 +39,28 @@
     <description>Container engine: an image could not be pulled.</description>
     <group>service_availability,</group>
   </rule>
+
+  <rule id="202005" level="6">
+    <if_sid>202000</if_sid>
+    <field name="message" type="pcre2">^TaskOOM event</field>
+    <throttle timeframe="3600" />
+    <description>Container engine: a container ran out of memory.</description>
+    <group>service_availability,</group>
+  </rule>
+
+  <rule id="202007" level="1" accuracy="0" noalert="1">
+    <decoded_as>json</decoded_as>
+    <program_name>^dockerd$|^containerd$</program_name>
+    <description>Container engine in JSON: all messages.</description>
+  </rule>
+
+  <rule id="202006" level="4">
+    <if_sid>202007</if_sid>
+    <field name="level" type="osmatch">^error$|^fatal$|^panic$</field>
+    <throttle timeframe="3600">msg</throttle>
+    <description>Container engine: an error: $(msg)</description>
+    <group>service_availability,</group>
+  </rule>
 </group>
 
 <group name="syslog,containers,podman,">
@@ -196,7 +218,7 @@
     <if_sid>202050</if_sid>
     <field name="user.username" type="pcre2">^system:anonymous$</field>
     <field name="responseStatus.code" type="pcre2">^2\d\d$</field>
-    <regex type="pcre2">"requestURI" ?: ?"/(?!(?:healthz|livez|readyz|version)\b)</regex>
+    <regex type="pcre2">"requestURI" ?: ?"/(?!(?:healthz|livez|readyz|version)\b|api/v1/namespaces/kube-public/configmaps/cluster-info[?"])</regex>
     <description>Kubernetes: a request without any login was granted: $(verb) $(requestURI).</description>
     <mitre>
       <id>T1190</id>
@@ -240,7 +262,7 @@
     <if_sid>202050</if_sid>
     <field name="verb" type="pcre2">^(?:create|update|patch)$</field>
     <field name="responseStatus.code" type="pcre2">^2\d\d$</field>
-    <field name="user.username" type="pcre2" negate="yes">^(?:system:(?:node:|bootstrap:|apiserver$|addon-manager$|kube-|serviceaccount:kube-system:)|eks:|aksService$)</field>
+    <field name="user.username" type="pcre2" negate="yes">^(?:system:(?:node:|bootstrap:|apiserver$|addon-manager$|(?:k3s|rke2)-|kube-|serviceaccount:kube-system:)|eks:|aksService$)</field>
     <field name="objectRef.resource" type="pcre2">^(?:pods|deployments|daemonsets|statefulsets|replicasets|replicationcontrollers|jobs|cronjobs)$</field>
     <regex type="pcre2">"(?:privileged|hostPID|hostNetwork|hostIPC)" ?: ?true|"add" ?: ?\[[^\]]{0,200}"(?:ALL|SYS_ADMIN|SYS_MODULE|SYS_PTRACE)"|"hostPath" ?: ?\{ ?"path" ?: ?"/(?:(?:etc|proc|root|var/lib/kubelet)/?|[\w/]{0,40}\.sock)?"</regex>
     <description>Kubernetes: $(user.username) made a pod with the rights of its host.</description>
@@ -269,7 +291,7 @@
     <field name="objectRef.resource" type="pcre2">^(?:daemonsets|deployments|cronjobs|statefulsets|mutatingwebhookconfigurations|validatingwebhookconfigurations)$</field>
     <field name="verb" type="pcre2">^(?:create|delete)$</field>
     <field name="responseStatus.code" type="pcre2">^2\d\d$</field>
-    <field name="user.username" type="pcre2" negate="yes">^(?:system:(?:node:|bootstrap:|apiserver$|addon-manager$|kube-|serviceaccount:kube-system:)|eks:|aksService$)</field>
+    <field name="user.username" type="pcre2" negate="yes">^(?:system:(?:node:|bootstrap:|apiserver$|addon-manager$|(?:k3s|rke2)-|kube-|serviceaccount:kube-system:)|eks:|aksService$)</field>
     <description>Kubernetes: $(user.username) changed $(objectRef.resource) $(objectRef.name) ($(verb)).</description>
     <mitre>
       <id>T1610</id>
@@ -281,7 +303,7 @@
     <if_sid>202050</if_sid>
     <field name="verb" type="osmatch">^create$|^update$|^patch$|^delete$|^deletecollection$</field>
     <field name="responseStatus.code" type="pcre2">^2\d\d$</field>
-    <field name="user.username" type="pcre2" negate="yes">^(?:system:(?:node:|bootstrap:|apiserver$|addon-manager$|kube-|serviceaccount:kube-system:)|eks:|aksService$)</field>
+    <field name="user.username" type="pcre2" negate="yes">^(?:system:(?:node:|bootstrap:|apiserver$|addon-manager$|(?:k3s|rke2)-|kube-|serviceaccount:kube-system:)|eks:|aksService$)</field>
     <description>Kubernetes: all changes from outside the control plane.</description>
   </rule>
 
@@ -336,10 +358,37 @@
   <rule id="202068" level="10">
     <if_sid>202056</if_sid>
     <field name="requestObject.roleRef.name" type="osmatch">^cluster-admin$</field>
-    <field name="user.username" type="pcre2" negate="yes">^(?:system:(?:node:|bootstrap:|apiserver$|addon-manager$|kube-|serviceaccount:kube-system:)|eks:|aksService$)</field>
+    <field name="user.username" type="pcre2" negate="yes">^(?:system:(?:node:|bootstrap:|apiserver$|addon-manager$|(?:k3s|rke2)-|kube-|serviceaccount:kube-system:)|eks:|aksService$)</field>
     <description>Kubernetes: $(srcuser) granted the role cluster-admin.</description>
     <mitre><id>T1098.006</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="202069" level="2">
+    <if_sid>202065, 202067</if_sid>
+    <field name="user.username" type="pcre2">^system:serviceaccount:</field>
+    <field name="objectRef.resource" type="pcre2">^(?:configmaps|secrets)$</field>
+    <field name="verb" type="pcre2">^(?:update|patch|delete)$</field>
+    <field name="objectRef.name" type="pcre2" negate="yes">^(?:aws-auth|coredns|kube-proxy|bootstrap-token-)</field>
+    <description>Kubernetes: the controller $(srcuser) maintained $(objectRef.resource).</description>
+  </rule>
+
+  <rule id="202070" level="2">
+    <if_sid>202063</if_sid>
+    <field name="objectRef.subresource" type="osmatch">^token$</field>
+    <regex type="pcre2">^(?>.*?"username" ?: ?")system:serviceaccount:([\w-]+):(?>.*?"objectRef" ?:)[^}]*"namespace" ?: ?"\1"</regex>
+    <description>Kubernetes: $(srcuser) requested a token in its own namespace.</description>
+  </rule>
+
+  <rule id="202071" level="7">
+    <if_sid>202050</if_sid>
+    <field name="objectRef.resource" type="osmatch">^nodes$</field>
+    <field name="objectRef.subresource" type="osmatch">^proxy$</field>
+    <field name="responseStatus.code" type="pcre2">^(?:101|2\d\d)$</field>
+    <field name="requestURI" type="pcre2" negate="yes">^/api/v1/nodes/[^/]+/proxy/(?:metrics|stats|healthz)[\w/]*$</field>
+    <throttle timeframe="3600">srcuser, requestURI</throttle>
+    <description>Kubernetes: $(srcuser) called the kubelet of $(objectRef.name) directly.</description>
+    <group>container_exec,</group>
   </rule>
 </group>
 

@@ -30,7 +30,7 @@
 
   <rule id="202303" level="5">
     <if_sid>202300</if_sid>
-    <match>Relay access denied</match>
+    <regex type="pcre2">^\S+: reject: .*Relay access denied</regex>
     <throttle timeframe="3600" series="smtp">srcip</throttle>
     <description>Postfix: $(srcip) may not send mail through this server.</description>
     <mitre>
@@ -71,7 +71,7 @@
 
   <rule id="202307" level="4">
     <if_sid>202300</if_sid>
-    <regex type="pcre2">^(?:\w+: )?(?:too many errors after|improper command pipelining after|non-SMTP command from|bare .LF. received|PREGREET \d+ after|(?:Connection|Message delivery request|Recipient address|New TLS session|AUTH command) (?:rate|concurrency) limit exceeded)</regex>
+    <regex type="pcre2">^(?:\w+: )?(?:too many errors after|improper command pipelining after|non-SMTP command from|bare .LF. received|PREGREET \d+ after|COMMAND (?:PIPELINING|COUNT LIMIT|LENGTH LIMIT) from|NON-SMTP COMMAND from|BARE NEWLINE from|(?:Connection|Message delivery request|Recipient address|New TLS session|AUTH command) (?:rate|concurrency) limit exceeded)</regex>
     <throttle timeframe="3600" series="smtp">srcip</throttle>
     <description>Postfix: $(srcip) broke the protocol or a limit.</description>
     <group>recon,</group>
@@ -186,5 +186,13 @@
     <description>Dovecot: the password database refused $(dstuser) from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
     <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
+  </rule>
+
+  <rule id="202348" level="4">
+    <if_sid>202340</if_sid>
+    <regex type="pcre2">^[^\x3c]*: (?:Maximum number of connections from user|Too many (?:invalid|bad) commands)</regex>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>Dovecot: $(srcip) broke the protocol or a limit.</description>
+    <group>recon,</group>
   </rule>
 </group>

@@ -38,7 +38,7 @@
 
   <rule id="202204" level="7">
     <if_sid>202200</if_sid>
-    <regex type="pcre2">: update(?: forwarding)? '[^']+'(?: [A-Z]+)? denied</regex>
+    <regex type="pcre2">: update(?: forwarding)? '[^']+'(?: [A-Z]+)? denied|: update failed: rejected by secure update</regex>
     <throttle timeframe="3600">srcip</throttle>
     <description>named: $(srcip) tried to change a zone.</description>
     <mitre>
@@ -73,7 +73,7 @@
 
   <rule id="202208" level="5">
     <if_sid>202200</if_sid>
-    <match>request has invalid signature</match>
+    <match>request has invalid signature|^invalid command from |^rejected command channel message from </match>
     <throttle timeframe="3600">srcip</throttle>
     <description>named: a request of $(srcip) has an invalid signature.</description>
     <group>access_denied,pci_dss_10.2.4,</group>
@@ -123,7 +123,7 @@
   <rule id="202240" level="1" accuracy="0" noalert="1">
     <decoded_as>samba</decoded_as>
     <alias name="status">Authentication.status</alias>
-    <alias name="dstuser">Authentication.clientAccount, Authorization.account, groupChange.user, passwordChange.dn</alias>
+    <alias name="dstuser">Authentication.clientAccount, Authorization.account, KDC Authorization.account, groupChange.user, passwordChange.dn</alias>
     <description>Samba: all events.</description>
   </rule>
 
@@ -151,6 +151,32 @@
     <description>Samba: a change of the groups or the password of $(dstuser) was requested.</description>
     <mitre><id>T1098</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="202244" level="10">
+    <if_sid>202243</if_sid>
+    <field name="groupChange.action" type="osmatch">^Added$|^PrimaryGroup$</field>
+    <field name="groupChange.status" type="osmatch">^Success$</field>
+    <field name="groupChange.group" type="pcre2">(?i)^CN=(?:(?:Domain|Enterprise|Schema) Admins|Administrators|(?:Account|Backup|Server) Operators),</field>
+    <description>Samba: $(dstuser) was added to a group of administrators.</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,</group>
+  </rule>
+
+  <rule id="202245" level="5">
+    <if_sid>202240</if_sid>
+    <regex type="pcre2">^\s*Denied connection from </regex>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>Samba: the configuration denies access to $(srcip).</description>
+    <group>access_denied,</group>
+  </rule>
+
+  <rule id="202246" level="5">
+    <if_sid>202240</if_sid>
+    <regex type="pcre2">^\s*create_connection_session_info: .* not permitted</regex>
+    <throttle timeframe="3600">dstuser?</throttle>
+    <description>Samba: a user may not open a share.</description>
+    <group>access_denied,</group>
   </rule>
 </group>
 
@@ -196,6 +222,13 @@
     <description>vsftpd: the configuration forbids a login that was tried from $(srcip).</description>
     <group>access_denied,pci_dss_10.2.4,</group>
   </rule>
+
+  <rule id="202255" level="3">
+    <if_sid>202250</if_sid>
+    <field name="direction" type="osmatch">^i$</field>
+    <throttle timeframe="3600">srcip, dstuser</throttle>
+    <description>vsftpd: $(dstuser) uploaded $(file) from $(srcip).</description>
+  </rule>
 </group>
 
 <group name="syslog,squid,">
@@ -236,6 +269,22 @@
     <description>Squid: 20 requests of $(srcip) were denied within a minute.</description>
     <mitre><id>T1090</id></mitre>
     <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="202265" level="5">
+    <if_sid>202260</if_sid>
+    <match>SECURITY ALERT: Host header forgery</match>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>Squid: a request of $(srcip) names a host that does not match its destination.</description>
+    <group>access_denied,</group>
+  </rule>
+
+  <rule id="202266" level="7">
+    <if_sid>202260</if_sid>
+    <regex type="pcre2">^(?:[^|]{0,40}\| )?(?:FATAL|assertion failed): </regex>
+    <throttle timeframe="3600" />
+    <description>Squid: fatal error.</description>
+    <group>service_availability,</group>
   </rule>
 </group>
 

@@ -131,6 +131,13 @@
     <description>PostgreSQL: the server lacks connections, memory or a working disk.</description>
     <group>service_availability,</group>
   </rule>
+
+  <rule id="202421" level="0">
+    <if_sid>202400</if_sid>
+    <field name="severity" type="osmatch">^STATEMENT$|^DETAIL$|^HINT$</field>
+    <field name="message" type="pcre2" negate="yes">(?i)^COPY </field>
+    <description>PostgreSQL: a detail of the previous message.</description>
+  </rule>
 </group>
 
 <group name="syslog,databases,mysql,">

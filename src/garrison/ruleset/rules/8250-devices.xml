@@ -13,8 +13,17 @@
     <description>FortiGate: all events.</description>
   </rule>
 
+  <rule id="203999" level="1" accuracy="0" noalert="1">
+    <decoded_as>json</decoded_as>
+    <field name="logid" type="pcre2">^\d{10}$</field>
+    <field name="devid" type="pcre2">^F</field>
+    <alias name="srcip">remip, userip</alias>
+    <alias name="signature">attack, virus</alias>
+    <description>FortiGate in JSON: all events.</description>
+  </rule>
+
   <rule id="204001" level="2">
-    <if_sid>204000</if_sid>
+    <if_sid>203999, 204000</if_sid>
     <field name="type" type="osmatch">^traffic$</field>
     <action type="osmatch">^deny$</action>
     <description>FortiGate: a connection from $(srcip) to $(dstip) was blocked.</description>
@@ -22,7 +31,7 @@
   </rule>
 
   <rule id="204002" level="5">
-    <if_sid>204000</if_sid>
+    <if_sid>203999, 204000</if_sid>
     <action type="osmatch">^login$|^authentication$</action>
     <status>^failed$|^failure$</status>
     <throttle timeframe="3600" series="login">srcip</throttle>
@@ -32,7 +41,7 @@
   </rule>
 
   <rule id="204003" level="3">
-    <if_sid>204000</if_sid>
+    <if_sid>203999, 204000</if_sid>
     <field name="logid" type="pcre2">(?:32001|39424|39947|43008|43039)$</field>
     <description>FortiGate: $(dstuser) logged in from $(srcip).</description>
     <mitre><id>T1078</id></mitre>
@@ -40,7 +49,7 @@
   </rule>
 
   <rule id="204004" level="8">
-    <if_sid>204000</if_sid>
+    <if_sid>203999, 204000</if_sid>
     <field name="logid" type="pcre2">32021$</field>
     <description>FortiGate: logins are disabled after too many failures.</description>
     <mitre><id>T1110</id></mitre>
@@ -48,8 +57,9 @@
   </rule>
 
   <rule id="204005" level="5">
-    <if_sid>204000</if_sid>
+    <if_sid>203999, 204000</if_sid>
     <field name="cfgpath" type="pcre2">.</field>
+    <alias name="srcuser">dstuser</alias>
     <description>FortiGate: $(dstuser) changed the configuration: $(action) $(cfgpath).</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
@@ -63,7 +73,7 @@
   </rule>
 
   <rule id="204007" level="6">
-    <if_sid>204000</if_sid>
+    <if_sid>203999, 204000</if_sid>
     <field name="signature" type="pcre2">.</field>
     <throttle timeframe="3600">srcip, signature, action?</throttle>
     <description>FortiGate: threat from $(srcip): $(signature).</description>
@@ -79,7 +89,7 @@
   </rule>
 
   <rule id="204009" level="4">
-    <if_sid>204000</if_sid>
+    <if_sid>203999, 204000</if_sid>
     <field name="type" type="osmatch">^utm$</field>
     <action type="pcre2">(?i)^(?:den[yi]|drop|block|reject|reset)</action>
     <throttle timeframe="3600">srcip</throttle>
@@ -88,7 +98,7 @@
   </rule>
 
   <rule id="204010" level="4">
-    <if_sid>204000</if_sid>
+    <if_sid>203999, 204000</if_sid>
     <field name="type" type="osmatch">^event$</field>
     <field name="level" type="osmatch">^emergency$|^alert$|^critical$|^error$</field>
     <throttle timeframe="3600">logid, devname?</throttle>
@@ -98,7 +108,7 @@
   </rule>
 
   <rule id="204011" level="5">
-    <if_sid>204000</if_sid>
+    <if_sid>203999, 204000</if_sid>
     <action type="osmatch">^ssl-login-fail$</action>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>FortiGate: VPN login of $(dstuser) failed from $(srcip).</description>
@@ -107,10 +117,19 @@
   </rule>
 
   <rule id="204012" level="7">
-    <if_sid>204000</if_sid>
+    <if_sid>203999, 204000</if_sid>
     <field name="logdesc" type="pcre2">(?i)\bIoC\b|compromised|config\w* (?:backed up|restored)|image (?:loaded|restored|updated)|factory|device (?:rebooted|shutdown)|log (?:file )?(?:cleared|deleted by user)</field>
     <throttle timeframe="3600">logid, devname?, srcip?, dstuser?</throttle>
     <description>FortiGate: check this event: $(logdesc).</description>
+  </rule>
+
+  <rule id="204013" level="5">
+    <if_sid>203999, 204000</if_sid>
+    <field name="result" type="pcre2">(?:XAUTH|EAP) authentication failed</field>
+    <alias name="dstuser">xauthuser, eapuser</alias>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>FortiGate: IPsec login of $(dstuser) failed from $(srcip).</description>
+    <group>service_login_failed,authentication_failed,</group>
   </rule>
 </group>
 
@@ -276,6 +295,7 @@
   <rule id="204046" level="5">
     <if_sid>204040</if_sid>
     <field name="operation" type="pcre2">^(?:Create|Set|Modify|Delete|Install|Publish|Run|Revert|Uninstall)</field>
+    <alias name="srcuser">dstuser</alias>
     <description>Check Point: $(dstuser) changed the configuration: $(operation).</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
@@ -298,7 +318,7 @@
 
   <rule id="204062" level="5">
     <if_sid>204060</if_sid>
-    <id>^113005$|^113015$|^605004$|^611102$|^716039$|^109006$|^308001$|^113016$|^113017$|^109033$|^109034$</id>
+    <id>^113005$|^113015$|^605004$|^611102$|^716039$|^109006$|^308001$|^113016$|^113017$|^113021$|^109033$|^109034$</id>
     <throttle timeframe="3600" series="login">srcip</throttle>
     <description>Cisco firewall: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
@@ -316,7 +336,8 @@
   <rule id="204064" level="5">
     <if_sid>204060</if_sid>
     <id>^111008$|^111010$|^111003$|^502103$</id>
-    <field name="message" type="pcre2" negate="yes">^User '[^']*'(?:, running '[^']*' from IP \S+)? executed (?:the )?'(?:login|exit|ping|traceroute|terminal pager|dir)\b</field>
+    <field name="message" type="pcre2" negate="yes">^User '[^']*'(?:, running '[^']*' from IP \S+)? executed (?:the )?'(?:show (?:version|clock|interface|failover|conn|cpu|memory|route)|login|exit|ping|traceroute|terminal pager|dir)\b</field>
+    <alias name="srcuser">dstuser</alias>
     <description>Cisco firewall: $(message)</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
@@ -452,6 +473,7 @@
   <rule id="204103" level="5">
     <if_sid>204100</if_sid>
     <match>Configuration Change: | changed configuration to </match>
+    <alias name="srcuser">dstuser</alias>
     <description>pfSense or OPNsense: the configuration was changed from $(srcip).</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
@@ -580,20 +602,36 @@
     <description>vSphere: a virtual machine or its files were changed or copied: $(id).</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
+
+  <rule id="204131" level="4">
+    <if_sid>204120</if_sid>
+    <regex type="pcre2">\[(?:esx\.audit\.(?:net\.firewall\.config|esximage\.|maintenancemode\.entered|host\.(?:boot|stop)|dcui\.(?:host|defaults)))</regex>
+    <throttle timeframe="3600">id</throttle>
+    <description>ESXi: the firewall, the software or the state of the host changed: $(id).</description>
+    <group>config_changed,</group>
+  </rule>
+
+  <rule id="204132" level="5">
+    <if_sid>204120</if_sid>
+    <id>^esx.problem.</id>
+    <throttle timeframe="3600">id</throttle>
+    <description>ESXi: the host reports a problem: $(id).</description>
+    <group>service_availability,</group>
+  </rule>
 </group>
 
 <!-- CEF and LEEF have no common event codes. These rules read the name, the action and the severity. -->
 <group name="device,cef,">
   <rule id="204140" level="1" accuracy="0" noalert="1">
     <decoded_as>cef</decoded_as>
-    <alias name="srcip">src, c6a2, FTNTFGTremip, UNIFIclientIp, client_ip, PanOSPublicIPv4</alias>
+    <alias name="srcip">src, c6a2, FTNTFGTremip, UNIFIclientIp, client_ip, PanOSPublicIPv4, shost</alias>
     <alias name="dstip">dst, c6a3</alias>
     <alias name="srcport">spt</alias>
     <alias name="dstport">dpt</alias>
     <alias name="protocol">proto</alias>
     <alias name="action">act, FTNTFGTaction, FortinetFortiGateaction</alias>
-    <alias name="srcuser">suser, UNIFIadmin</alias>
-    <alias name="dstuser">duser, usrName, PanOSSourceUserName, suser, UNIFIadmin</alias>
+    <alias name="srcuser">suser, administrator, UNIFIadmin</alias>
+    <alias name="dstuser">duser, usrName, PanOSSourceUserName, administrator, suser, UNIFIadmin</alias>
     <alias name="url">request</alias>
     <alias name="event.name">event.code</alias>
     <alias name="event.severity">sev, severity</alias>
@@ -622,7 +660,7 @@
   <!-- Threats come first, because an attacker can put the words of a login into a request. -->
   <rule id="204141" level="6" noalert="1">
     <if_sid>204140</if_sid>
-    <regex type="pcre2">(?i)(?:log[ _-]?[io]n|\bauth(?:entication)?|sign[ -]?in)|(?:logged|signed) in|(?:Admin|Network) Accessed</regex>
+    <regex type="pcre2">(?i)(?:log[ _-]?[io]n|\bauth(?:entication)?|sign[ -]?in)|(?:logged|signed) in|(?:Admin|Network) Accessed|act=tunnel-up</regex>
     <field name="event.name" type="pcre2" negate="yes">(?i)threat|traffic|utm:|intrusion</field>
     <description>CEF or LEEF: events about logins.</description>
   </rule>
@@ -638,7 +676,7 @@
 
   <rule id="204143" level="3">
     <if_sid>204141</if_sid>
-    <regex type="pcre2">(?i)(?:log[ _-]?[io]n|\bauth(?:entication)?|sign[ -]?in)[ _-]?succe|(?:logged|signed) in|(?:Admin|Network) Accessed|(?:outcome|status|result)=succe|act=Log In</regex>
+    <regex type="pcre2">(?i)(?:log[ _-]?[io]n|\bauth(?:entication)?|sign[ -]?in)[ _-]?succe|(?:logged|signed) in|(?:Admin|Network) Accessed|(?:outcome|status|result)=succe|act(?:ion)?=Log In|act=tunnel-up</regex>
     <description>$(device.product): $(dstuser) logged in from $(srcip).</description>
     <mitre><id>T1078</id></mitre>
     <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
@@ -653,7 +691,8 @@
 
   <rule id="204147" level="5">
     <if_sid>204140</if_sid>
-    <regex type="pcre2">(?i)^(?:[^|]*\|){4,5}[^|=]*\bconfig|FTNTFGTcfgpath=</regex>
+    <regex type="pcre2">(?i)^(?:[^|]*\|){4,5}[^|=]*\bconfig|FTNTFGTcfgpath=|\boperation=(?:(?:Create|Modify|Delete) Object|Install Policy|Publish)</regex>
+    <alias name="srcuser">dstuser</alias>
     <description>$(device.product): the configuration was changed: $(event.name).</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
@@ -679,6 +718,16 @@
     <match type="pcre2" negate="yes">(?i)\bact(?:ion)?=(?:den[yi]|drop|block|reject|reset|accept|allow)</match>
     <throttle timeframe="3600">event.code, srcip?</throttle>
     <description>$(device.product): warning: $(event.name).</description>
+  </rule>
+
+  <rule id="204151" level="10">
+    <if_sid>204144</if_sid>
+    <field name="device.vendor" type="osmatch">^Palo Alto Networks$</field>
+    <field name="device.product" type="pcre2">^PAN-OS</field>
+    <field name="event.severity" type="osmatch">^4$|^5$</field>
+    <throttle timeframe="3600">srcip, signature, dstip?, action?</throttle>
+    <description>PAN-OS: severe threat from $(srcip): $(signature).</description>
+    <group>ids,</group>
   </rule>
 </group>
 
@@ -810,6 +859,16 @@
     <match negate="yes">"note"|"seen.indicator"|"auth_success"</match>
     <description>Zeek: a record of traffic.</description>
   </rule>
+
+  <rule id="204187" level="5">
+    <if_sid>204185</if_sid>
+    <field name="success" type="osmatch">^false$</field>
+    <regex type="pcre2">"username"|"KDC_ERR_(?:PREAUTH_FAILED|C_PRINCIPAL_UNKNOWN)"</regex>
+    <alias name="dstuser">username, client</alias>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Zeek: a domain login of $(dstuser) failed from $(srcip).</description>
+    <group>service_login_failed,authentication_failed,</group>
+  </rule>
 </group>
 
 <group name="device,cisco,">
@@ -839,6 +898,7 @@
   <rule id="204403" level="5">
     <if_sid>204400</if_sid>
     <id>^CONFIG_I$|^CONFIG_P$|^CFGLOG_LOGGEDCMD$|^USERNAME_CONFIGURATION$|^USER_PRIVILEGE_UPDATE$|^RELOAD$</id>
+    <alias name="srcuser">dstuser</alias>
     <description>Cisco IOS: the device was changed: $(message)</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
   </rule>
@@ -864,6 +924,34 @@
     <action type="osmatch">^denied$</action>
     <description>Cisco IOS: a packet from $(srcip) was blocked.</description>
     <group>device_drop,firewall_drop,</group>
+  </rule>
+
+  <rule id="204420" level="1" accuracy="0" noalert="1">
+    <decoded_as>cisco-management</decoded_as>
+    <description>Cisco Management Center: all events.</description>
+  </rule>
+
+  <rule id="204421" level="5">
+    <if_sid>204420</if_sid>
+    <action type="pcre2">^Login Fail</action>
+    <throttle timeframe="3600" series="login">srcip</throttle>
+    <description>Cisco Management Center: login of $(dstuser) failed from $(srcip).</description>
+    <group>service_login_failed,authentication_failed,</group>
+  </rule>
+
+  <rule id="204422" level="3">
+    <if_sid>204420</if_sid>
+    <action type="pcre2">^Login Success</action>
+    <user negate="yes">^csm_processes$</user>
+    <description>Cisco Management Center: $(dstuser) logged in from $(srcip).</description>
+    <group>service_login_accepted,authentication_success,</group>
+  </rule>
+
+  <rule id="204423" level="5">
+    <if_sid>204420</if_sid>
+    <action type="pcre2">^(?:Save|Modif|Add|Create|Delete|Edit|Enable|Disable|Policy Deployment)</action>
+    <description>Cisco Management Center: $(srcuser) changed the configuration: $(action).</description>
+    <group>config_changed,</group>
   </rule>
 </group>
 

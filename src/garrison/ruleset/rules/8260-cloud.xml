@@ -7,16 +7,18 @@
     <alias name="action">aws.eventName, eventName</alias>
     <alias name="srcip">aws.sourceIPAddress, aws.source_ip_address, sourceIPAddress</alias>
     <alias name="srcuser">aws.userIdentity.userName, aws.userIdentity.arn, aws.userIdentity.type, userIdentity.userName, userIdentity.arn, userIdentity.type</alias>
-    <alias name="status">aws.errorCode, aws.responseElements.ConsoleLogin, errorCode, responseElements.ConsoleLogin</alias>
+    <alias name="status">aws.errorCode, aws.serviceEventDetails.CredentialVerification, serviceEventDetails.CredentialVerification, aws.responseElements.ConsoleLogin, errorCode, responseElements.ConsoleLogin</alias>
     <alias name="account_type">aws.userIdentity.type, userIdentity.type</alias>
     <alias name="is_public">aws.requestParameters.publiclyAccessible, requestParameters.publiclyAccessible</alias>
     <alias name="service">aws.eventSource, eventSource</alias>
+    <alias name="dstuser">aws.requestParameters.userName, requestParameters.userName</alias>
+    <alias name="invoked_by">aws.userIdentity.invokedBy, userIdentity.invokedBy</alias>
     <description>CloudTrail: all events.</description>
   </rule>
 
   <rule id="204201" level="5">
     <if_sid>204200</if_sid>
-    <action type="osmatch">^ConsoleLogin$</action>
+    <action type="osmatch">^ConsoleLogin$|^CredentialVerification$</action>
     <status negate="yes">^Success$</status>
     <alias name="dstuser">srcuser</alias>
     <throttle timeframe="3600">srcip, account_type?</throttle>
@@ -143,7 +145,7 @@
   <rule id="204300" level="5">
     <if_sid>204200</if_sid>
     <field name="service" type="pcre2">^(?:iam|sso|sso-directory|identitystore|organizations|rolesanywhere|account)\.</field>
-    <action type="pcre2">^(?!CreateToken|CreateSession|CreateServiceLinked)(?:Create|Delete|Update|Upload|Put|Add|Remove|Attach|Detach|Set|Reset|Disable|Associate|Invite|Move|Register|ChangePassword)</action>
+    <action type="pcre2">^(?!CreateToken|RegisterClient|CreateSession|CreateServiceLinked)(?:Create|Delete|Update|Upload|Put|Add|Remove|Attach|Detach|Set|Reset|Disable|Associate|Invite|Move|Register|ChangePassword)</action>
     <description>CloudTrail: $(srcuser) changed an identity service: $(action).</description>
     <mitre><id>T1098</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
@@ -199,6 +201,12 @@
     <description>CloudTrail: $(srcuser) made data public: $(action).</description>
     <mitre><id>T1537</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
+  </rule>
+
+  <rule id="204307" level="2">
+    <if_sid>204301, 204304</if_sid>
+    <field name="invoked_by" type="pcre2">^(?:(?:application-)?autoscaling|spot(?:fleet)?|ec2fleet|dlm|backup)\.amazonaws\.com$</field>
+    <description>CloudTrail: $(invoked_by) called $(action) by itself.</description>
   </rule>
 </group>
 
@@ -261,6 +269,7 @@
   <rule id="204223" level="8">
     <if_sid>204220</if_sid>
     <action type="osmatch">^user.account.lock$|^user.account.lock.limit$</action>
+    <alias name="dstuser">srcuser</alias>
     <description>Okta: $(srcuser) was locked out: $(action).</description>
     <mitre><id>T1110</id></mitre>
     <group>account_locked,pci_dss_10.2.4,nist_800_53_AC.7,</group>
@@ -344,6 +353,7 @@
     <alias name="action">github.action</alias>
     <alias name="srcip">github.actor_ip, actor_ip</alias>
     <alias name="srcuser">github.actor, actor</alias>
+    <alias name="dstuser">github.user</alias>
     <description>GitHub: all events.</description>
   </rule>
 
@@ -399,6 +409,15 @@
     <description>GitHub: $(srcuser) made somebody an owner.</description>
     <mitre><id>T1098.003</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
+  </rule>
+
+  <rule id="204248" level="5">
+    <if_sid>204240</if_sid>
+    <action type="pcre2">^user\.(?:failed_login|two_factor_challenge_failure)$</action>
+    <alias name="dstuser">srcuser</alias>
+    <throttle timeframe="3600">srcip</throttle>
+    <description>GitHub: login of $(dstuser) failed from $(srcip).</description>
+    <group>service_login_failed,authentication_failed,</group>
   </rule>
 </group>
 
@@ -473,7 +492,7 @@
 
   <rule id="204268" level="10">
     <if_sid>204263</if_sid>
-    <match>ForwardTo|ForwardingAddress|RedirectMessageTo|ForwardAsAttachmentTo|RedirectTo|ForwardingSmtpAddress|BlindCopyTo|DeleteMessage</match>
+    <regex type="pcre2">^.*?(?:ForwardTo|ForwardingAddress|RedirectMessageTo|ForwardAsAttachmentTo|RedirectTo|ForwardingSmtpAddress|BlindCopyTo|DeleteMessage)(?!", ?"Value": ?"(?:False)?")</regex>
     <description>Microsoft 365: $(srcuser) set a rule that forwards or deletes mail.</description>
     <mitre><id>T1114.003</id></mitre>
     <group>attack,pci_dss_11.4,nist_800_53_SI.4,</group>
@@ -507,6 +526,20 @@
     <throttle timeframe="3600">srcuser, action</throttle>
     <description>Microsoft 365: $(srcuser) downloaded or deleted 100 files within five minutes.</description>
     <mitre><id>T1530</id></mitre>
+  </rule>
+
+  <rule id="204273" level="2">
+    <if_sid>204263</if_sid>
+    <action type="pcre2">^Set-(?:Mailbox|TransportConfig)$|^Add-MailboxPermission$</action>
+    <regex type="pcre2">"UserId": ?"NT AUTHORITY\\\\SYSTEM \(Microsoft\.Exchange\.</regex>
+    <description>Microsoft 365: Exchange Online maintained its own settings.</description>
+  </rule>
+
+  <rule id="204274" level="0" noalert="1">
+    <if_sid>204260</if_sid>
+    <action type="pcre2">(?i)member (?:to|from) (?:role|group)| user(?: password)?\.?$|^Disable (?:account|Strong)</action>
+    <alias name="dstuser">office365.ObjectId, ObjectId</alias>
+    <description>Microsoft 365: all changes whose object is a user.</description>
   </rule>
 </group>
 

@@ -73,6 +73,24 @@
     <mitre><id>T1562.012</id></mitre>
     <group>service_availability,</group>
   </rule>
+
+  <rule id="200841" level="7">
+    <if_sid>200829</if_sid>
+    <program_name>^systemd-oomd$</program_name>
+    <match>^Killed </match>
+    <throttle timeframe="3600" />
+    <description>systemd-oomd: a unit was killed because memory ran out.</description>
+    <group>service_availability,</group>
+  </rule>
+
+  <rule id="200842" level="8">
+    <if_sid>200829</if_sid>
+    <program_name>^dockerd$</program_name>
+    <match>^failed to start daemon|^unable to configure the Docker daemon</match>
+    <throttle timeframe="3600" />
+    <description>Docker: the daemon cannot start.</description>
+    <group>service_availability,</group>
+  </rule>
 </group>
 
 <!-- These rules count the events of all products that have no such rule of their own. -->
