@@ -23,6 +23,7 @@
 </decoder>
 
 <!-- Each field has its own pattern, because most fields are empty in most lines. -->
+<!-- The client may choose the users before and after the host, so a line with two hosts gives no address. -->
 <decoder name="our-pam-failure">
   <parent>pam</parent>
   <prematch type="pcre2">authentication failures?; (?:logname|user|uid)=</prematch>

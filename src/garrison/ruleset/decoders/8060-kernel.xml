@@ -30,13 +30,18 @@
   <prematch type="pcre2">^(?:\[ *\d+\.\d+\] )?[\w :-]{0,48}IN=\S* OUT=\S* (?:MAC|SRC|PHYSIN)=</prematch>
 </decoder>
 
+<!-- The firewall log of Proxmox VE. -->
+<decoder name="kernel">
+  <prematch type="pcre2">^\d+ \d \S+ \d\d/\w+/[\d:]+ [+-]\d+ (?:[\w -]+: )?(?:IN|OUT)=</prematch>
+</decoder>
+
 <!--
   The action is a word in the free prefix of the packet rule. UniFi writes one letter: Accept, Drop or Reject.
 -->
 <decoder name="our-kernel-firewall">
   <parent>kernel</parent>
   <type>firewall</type>
-  <prematch type="pcre2">IN=\S* OUT=\S* (?:\S+ ){0,8}?SRC=\S+ DST=\S</prematch>
+  <prematch type="pcre2">(?:IN|OUT)=\S* (?:\S+ ){0,9}?SRC=\S+ DST=\S</prematch>
   <regex type="pcre2">^[^=]{0,128}?(?|-([ADR])(?:-\d+)?\]|(?:\b|_)((?i:block|drop|reject|deny|denied|allow|accept|pass|audit)))</regex>
   <order>action</order>
 </decoder>

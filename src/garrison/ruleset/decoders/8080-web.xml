@@ -178,9 +178,10 @@
   <order>severity</order>
 </decoder>
 
+<!-- A quoted path may contain ", client: ". Such a line gives an address only if it names one client. -->
 <decoder name="our-nginx-errorlog-line">
   <parent>nginx-errorlog</parent>
-  <regex type="pcre2">^(?:\S+ \S+ \S+ \S+ \*\d+ (?:user "[^:]*?(?:: password mismatch)?|limiting .*?|[^"]*?)|(?!(?>.*?, client: ).*, client: ).*?), client: (?:::ffff:)?([0-9a-fA-F.:]+), server: </regex>
+  <regex type="pcre2">^(?:\S+ \S+ \S+ \S+ \*\d+ (?:user "[^:]*?(?:: password mismatch)?|(?:limiting|client login failed:) .*?|[^"]*?)|(?!(?>.*?, client: ).*, client: ).*?), client: (?:::ffff:)?([0-9a-fA-F.:]+)(?: using starttls)?, server: </regex>
   <order>srcip</order>
 </decoder>
 
@@ -192,7 +193,7 @@
 
 <decoder name="our-nginx-errorlog-line">
   <parent>nginx-errorlog</parent>
-  <regex type="pcre2">^\S+ \S+ \S+ \S+ \*\d+ user "([^"]*)"</regex>
+  <regex type="pcre2">^\S+ \S+ \S+ \S+ \*\d+ (?:user|client login failed: .*?, login:) "([^"]*)"</regex>
   <order>dstuser</order>
 </decoder>
 

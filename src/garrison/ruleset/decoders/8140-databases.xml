@@ -9,7 +9,7 @@
 <!-- Test lines: recorded from PostgreSQL 17.12 and MariaDB 11.8.9. -->
 
 <decoder name="postgresql">
-  <prematch type="pcre2">^(?:\[\d+-\d+\] )?\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)? [A-Z0-9+-]{1,6}[ :].{0,256}?(?:LOG|ERROR|FATAL|PANIC|WARNING|DETAIL|HINT|STATEMENT|NOTICE|INFO):  </prematch>
+  <prematch type="pcre2">^(?:\[\d+-\d+\] )?(?:[\da-f.:()]{3,60} )?\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)? [A-Z0-9+-]{1,6}[ :].{0,256}?(?:LOG|ERROR|FATAL|PANIC|WARNING|DETAIL|HINT|STATEMENT|NOTICE|INFO):  </prematch>
 </decoder>
 
 <decoder name="postgresql">
@@ -50,9 +50,10 @@
   <order>severity, message</order>
 </decoder>
 
+<!-- An address in the line prefix, unless it is part of a name that the client chose. -->
 <decoder name="our-postgresql-line">
   <parent>postgresql</parent>
-  <regex type="pcre2">^(?:(?!:  ).){0,256}?[ =:@\[](?:::ffff:)?(\d{1,3}(?:\.\d{1,3}){3})[ (,\]](?>.{0,200}?:  )(?!.*(?:user|role|database) "[^\r\n]{0,64}\1)</regex>
+  <regex type="pcre2">^(?:(?:(?!:  ).){0,256}?[ =:@\[])??(?:::ffff:)?(\d{1,3}(?:\.\d{1,3}){3})[ (,\]](?>.{0,200}?:  )(?!.*(?:user|role|database) "[^\r\n]{0,64}\1)</regex>
   <order>srcip</order>
 </decoder>
 

@@ -55,12 +55,12 @@
 
 <!-- FortiGate:  date=2026-11-25 time=10:00:00 devname="gate" logid="0100032002" type="event" ... -->
 <decoder name="fortigate">
-  <prematch type="pcre2">^(?:date|logver|devname|devid|i?time|timestamp|eventtime)=.{0,400}?\blogid="?\d</prematch>
+  <prematch type="pcre2">^ ?(?:date|logver|devname|devid|i?time|timestamp|eventtime)=.{0,400}?\blogid="?\d</prematch>
 </decoder>
 
 <decoder name="fortigate">
   <program_name type="pcre2">^</program_name>
-  <prematch type="pcre2">^(?:date|logver|devname|devid|i?time|timestamp|eventtime)=.{0,400}?\blogid="?\d</prematch>
+  <prematch type="pcre2">^ ?(?:date|logver|devname|devid|i?time|timestamp|eventtime)=.{0,400}?\blogid="?\d</prematch>
 </decoder>
 
 <!-- Changes of the configuration name the address only in `ui`. The pattern skips quoted values. -->
@@ -179,12 +179,12 @@
 
 <!-- Cisco ASA and FTD:  %ASA-4-106023: Deny tcp src outside:203.0.113.9/4001 dst inside:192.0.2.1/22 ... -->
 <decoder name="cisco-firewall">
-  <prematch type="pcre2">^(?:[\w :.*+/\[\]-]{0,120}: ?)?%(?:ASA|FTD|NGIPS)-(?:[a-z]*-)?\d-\d{6}</prematch>
+  <prematch type="pcre2">^(?:[\w :.*+/\[\]-]{0,120}: ?|(?:[\dTZ:-]{20} [\w.-]+ )?[\w-]+ )?%(?:ASA|FTD|NGIPS)-(?:[a-z]*-)?\d-\d{6}</prematch>
 </decoder>
 
 <decoder name="cisco-firewall">
   <program_name type="pcre2">^</program_name>
-  <prematch type="pcre2">^(?:[\w :.*+/\[\]-]{0,120}: ?)?%(?:ASA|FTD|NGIPS)-(?:[a-z]*-)?\d-\d{6}</prematch>
+  <prematch type="pcre2">^(?:[\w :.*+/\[\]-]{0,120}: ?|(?:[\dTZ:-]{20} [\w.-]+ )?[\w-]+ )?%(?:ASA|FTD|NGIPS)-(?:[a-z]*-)?\d-\d{6}</prematch>
 </decoder>
 
 <decoder name="our-cisco-firewall-event">
@@ -220,7 +220,7 @@
 
 <decoder name="our-cisco-firewall-line">
   <parent>cisco-firewall</parent>
-  <regex type="pcre2">^(?:(?!Uname: ).)*?(?:\b(?:src|from|for|client|IP|faddr|address:|packet:|SRC|from laddr|between|local-host|configuration:|Host|added:) |(?:denied|permitted) \w+ (?:for user \S+ )?|Peer\[|-304001: (?:\S+@)?|Remote:)(?:= |[\x3c(])?(?:[A-Za-z][\w.-]*[:/]|[\w-]+[:/])??(\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}:[0-9a-f]{0,4}:[0-9a-f:]+)(?:[/(](\d+))?</regex>
+  <regex type="pcre2">^(?:(?!Uname: ).)*?(?:\b(?:src|from|for|client|IP|faddr|Addr|flow|address:|packet:|SRC|from laddr|between|local-host|configuration:|Host|added:) |(?:denied|permitted) \w+ (?:for user \S+ )?|Peer\[|-304001: (?:\S+@)?|Remote:)(?:= |[\x3c(])?(?:[A-Za-z][\w.-]*[:/]|[\w-]+[:/])??(\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}:[0-9a-f]{0,4}:[0-9a-f:]+)(?:[/(](\d+))?</regex>
   <order>srcip, srcport</order>
 </decoder>
 
@@ -238,7 +238,7 @@
 
 <decoder name="our-cisco-firewall-line">
   <parent>cisco-firewall</parent>
-  <regex type="pcre2">^.*?\b(?|User \x3c([^>]{1,256})>|(?:[Uu]ser(?:name)? (?:= |['"\x3c])|Uname: |Group \S+ User (?!\x3c)|failed\. User |for user )([^\s'",>]+))</regex>
+  <regex type="pcre2">^.*?\b(?|User \x3c([^>]{1,256})>|(?:[Uu]ser(?:name)? (?:= |['"\x3c])|Uname: |Group \S+ User (?!\x3c)|(?:failed\.|DAP:) User |for user )([^\s'",>]+))</regex>
   <order>dstuser</order>
 </decoder>
 

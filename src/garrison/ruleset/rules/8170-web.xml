@@ -412,8 +412,8 @@
   </rule>
 
   <rule id="201124" level="5">
-    <if_sid>201121</if_sid>
-    <match>: password mismatch, | was not found in </match>
+    <if_sid>201120, 201121</if_sid>
+    <match> client login failed: "|: password mismatch, | was not found in </match>
     <throttle timeframe="3600" series="nginx-login">srcip</throttle>
     <description>nginx: a login failed from $(srcip).</description>
     <mitre>
@@ -461,6 +461,14 @@
     <match>SSL_do_handshake() failed|SSL_read() failed</match>
     <description>nginx: a TLS handshake with $(srcip) failed.</description>
   </rule>
+
+  <rule id="201130" level="6">
+    <if_sid>201100, 201101, 201120, 201121</if_sid>
+    <match>ModSecurity: Warning. </match>
+    <throttle timeframe="3600" series="web-attack">srcip</throttle>
+    <description>ModSecurity: a request of $(srcip) matched a rule.</description>
+    <group>attack,</group>
+  </rule>
 </group>
 
 <group name="web,haproxy,">
@@ -487,7 +495,7 @@
 
   <rule id="201143" level="3">
     <if_sid>201140</if_sid>
-    <match>SSL handshake failure|during SSL handshake|SSL client certificate not trusted</match>
+    <match>SSL handshake failure|heartbeat attack|SSL client CA chain cannot be verified|during SSL handshake|SSL client certificate not trusted</match>
     <throttle timeframe="3600">srcip</throttle>
     <description>HAProxy: a TLS handshake with $(srcip) failed.</description>
     <mitre><id>T1046</id></mitre>

@@ -760,7 +760,7 @@
 
   <rule id="203224" level="12">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)sekurlsa::|lsadump::|mimikatz|kerberos::|kerberoast|asreproast|\basktgt |lazagne|nanodump|secretsdump|comsvcs.{0,20}(?:minidump|#24)|procdump.{0,60}lsass|\breg(?:\.exe)?"? +save +"?(?:hklm|hkey_local_machine)\\+(?:sam|security|system)\b|ntdsutil.{0,80}ifm|\\ntds\.dit</field>
+    <field name="command" type="pcre2">(?i)sekurlsa::|lsadump::|mimikatz|dumpert|(?:esentutl|copy).{0,160}config[\\/]+(?:SAM|SECURITY)\b|findstr.{0,30}cpassword|kerberos::|kerberoast|asreproast|\basktgt |lazagne|nanodump|secretsdump|comsvcs.{0,20}(?:minidump|#24)|procdump.{0,60}lsass|\breg(?:\.exe)?"? +save +"?(?:hklm|hkey_local_machine)\\+(?:sam|security|system)\b|ntdsutil.{0,80}ifm|\\ntds\.dit</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) reads stored passwords.</description>
@@ -770,7 +770,7 @@
 
   <rule id="203225" level="10">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)wevtutil(?:\.exe)?"? +(?:cl|clear-log) |Clear-EventLog +[-\w]|auditpol.{0,80}(?:/clear|:disable)|-MpPreference .{0,80}-(?:Disable|Exclusion)|advfirewall +set .{0,30}state +off|fsutil.{0,20}deletejournal|\b(?:(?:sc|net1?)(?:\.exe)?"? +(?:stop|delete|config)|Stop-Service(?: +-Name)?) +"?(?:WinDefend|Sense|EventLog|MpsSvc|Sysmon|Wazuh)|fltmc.{0,10}unload|sysmon(?:64)?(?:\.exe)?"? +-u|amsiInitFailed|-RemoveDefinitions</field>
+    <field name="command" type="pcre2">(?i)wevtutil(?:\.exe)?"? +(?:cl|clear-log) |Clear-EventLog +[-\w]|auditpol.{0,80}(?:/clear|:disable)|-MpPreference .{0,80}-(?:Disable|Exclusion)|advfirewall +set .{0,30}state +off|fsutil.{0,20}deletejournal|\b(?:(?:sc|net1?)(?:\.exe)?"? +(?:stop|delete|config)|Stop-Service(?: +-Name)?) +"?(?:WinDefend|Sense|EventLog|MpsSvc|Sysmon|Wazuh)|fltmc.{0,10}unload|sysmon(?:64)?(?:\.exe)?"? +-u|amsiInitFailed|Disable-Feature.{0,30}Defender|MSFT_MpPreference +call +(?:Add|Set)|/v +"?(?:(?:AmsiEnable|EnableLUA|RunAsPPL|VulnerableDriverBlocklistEnable)\b.{0,30}/d +"?0\b|(?:DisableAntiSpyware|DisableRealtimeMonitoring|DisableSR|UseLogonCredential)\b.{0,30}/d +"?1\b)|-RemoveDefinitions</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) clears logs or disables a protection.</description>
@@ -780,7 +780,7 @@
 
   <rule id="203226" level="7">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)\bnet1?(?:\.exe)?"? +(?:user|localgroup|group) .{0,120}/add|schtasks.{0,20}/create|\bsc(?:\.exe)?"? +create |\breg(?:\.exe)?"? +add .{0,80}\\Run</field>
+    <field name="command" type="pcre2">(?i)\bnet1?(?:\.exe)?"? +(?:user|localgroup|group) .{0,120}/add|schtasks.{0,20}/create|\bsc(?:\.exe)?"? +create |\breg(?:\.exe)?"? +add .{0,80}(?:\\Run|SpecialAccounts|UserInitMprLogonScript)|New-LocalUser +[-\w]|Add-LocalGroupMember +-</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) adds a user, a service, a task or an autostart entry.</description>
@@ -790,7 +790,7 @@
 
   <rule id="203227" level="5">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)whoami(?:\.exe)?"? +/(?:all|priv|groups)|nltest.{0,20}/(?:domain_trusts|dclist)|\bgroup +"?(?:domain|enterprise) admins</field>
+    <field name="command" type="pcre2">(?i)\b(?:adfind|sharphound|sharpview|seatbelt|winpeas\w*)\.exe|cmdkey(?:\.exe)?"? +/list|\bnet1?(?:\.exe)?"? +(?:user|group) +/domain|objectClass=trustedDomain|whoami(?:\.exe)?"? +/(?:all|priv|groups)|nltest.{0,20}/(?:domain_trusts|dclist)|\bgroup +"?(?:domain|enterprise) admins</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) lists rights, administrators or trusts.</description>
@@ -810,7 +810,7 @@
 
   <rule id="203229" level="7">
     <if_sid>203220</if_sid>
-    <field name="command" type="pcre2">(?i)process +call +create|\bp[sa]exec(?:64)?(?:\.exe)?"? .{0,60}\\\\|\bwinrs(?:\.exe)?"? +[-/]r:|127\.0\.0\.1\\+(?:ADMIN|C)\$\\+__|portproxy +add|Net\.Sockets\.TCPClient.{0,200}GetStream|\bnc(?:at|64)?(?:\.exe)?"? .{0,60}-e +(?:cmd|powershell)</field>
+    <field name="command" type="pcre2">(?i)\\PSEXESVC\.exe|\b(?:nxc|netexec|crackmapexec)(?:\.exe)?"? +(?:smb|winrm|wmi) |process +call +create|\bp[sa]exec(?:64)?(?:\.exe)?"? .{0,60}\\\\|\bwinrs(?:\.exe)?"? +[-/]r:|127\.0\.0\.1\\+(?:ADMIN|C)\$\\+__|portproxy +add|Net\.Sockets\.TCPClient.{0,200}GetStream|\bnc(?:at|64)?(?:\.exe)?"? .{0,60}-e +(?:cmd|powershell)</field>
     <throttle timeframe="3600">command, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: a command on $(win.system.computer) starts a remote process, a remote shell or a tunnel.</description>

@@ -59,7 +59,7 @@
 
   <rule id="202405" level="3">
     <if_sid>202399, 202400</if_sid>
-    <match>database system is ready to accept connections|database system is shut down</match>
+    <match>database system is ready to accept connections|database system is shut down|database system was not properly shut down</match>
     <description>PostgreSQL: the server started or stopped.</description>
     <group>service_availability,</group>
   </rule>

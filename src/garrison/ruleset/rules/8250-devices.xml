@@ -613,7 +613,7 @@
 
   <rule id="204132" level="5">
     <if_sid>204120</if_sid>
-    <id>^esx.problem.</id>
+    <id>^esx.problem.|^GeneralHostWarningEvent$|^GeneralHostErrorEvent$|^HostConnectionLostEvent$|^DasHostFailedEvent$</id>
     <throttle timeframe="3600">id</throttle>
     <description>ESXi: the host reports a problem: $(id).</description>
     <group>service_availability,</group>

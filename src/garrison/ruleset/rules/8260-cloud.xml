@@ -145,7 +145,7 @@
   <rule id="204300" level="5">
     <if_sid>204200</if_sid>
     <field name="service" type="pcre2">^(?:iam|sso|sso-directory|identitystore|organizations|rolesanywhere|account)\.</field>
-    <action type="pcre2">^(?!CreateToken|RegisterClient|CreateSession|CreateServiceLinked)(?:Create|Delete|Update|Upload|Put|Add|Remove|Attach|Detach|Set|Reset|Disable|Associate|Invite|Move|Register|ChangePassword)</action>
+    <action type="pcre2">^(?!CreateToken|RegisterClient|CreateSession|CreateServiceLinked)(?:Create|Delete|Update|Upload|Put|Add|Remove|Attach|Detach|Set|Reset|Disable|Enable|Associate|Invite|Move|Register|ChangePassword)</action>
     <description>CloudTrail: $(srcuser) changed an identity service: $(action).</description>
     <mitre><id>T1098</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
