@@ -14,6 +14,7 @@ from garrison.analysis.rules import cdb
 from garrison.analysis.rules.index import index_tree
 from garrison.analysis.rules.tree import TreeBuilder
 from garrison.analysis.sigma.compile import shared_ids
+from garrison.analysis.sigma.exceptions import SigmaExceptions
 from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.analysis.source import Source
 from garrison.ground.errors import Fault, RuleError
@@ -46,14 +47,16 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
     tree = TreeBuilder(source.thresholds, names | missing, lists)
     largest = 0
     sigma_sets = tuple(file for file in source.rules if file.path.endswith(SET_SUFFIX))
+    sigma = parsed.sigma(sigma_sets, source.thresholds, filters=filters)
+    exceptions = SigmaExceptions(sigma, tree.ids)
     for file in (each for each in source.rules if each not in sigma_sets):
         rules, report = parsed.rules(file)
         tree.note_missing(report.broken)
         for rule in rules:
-            tree.add(rule, report)
+            if not exceptions.takes(rule, report):
+                tree.add(rule, report)
             largest = max(largest, rule.frequency or 0)
         faults += report.in_order
-    sigma = parsed.sigma(sigma_sets, source.thresholds, filters=filters)
     faults += sigma.faults
     if any(not fault.is_warning for fault in faults):
         raise RuleError(faults)
@@ -73,7 +76,7 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
         log_alert_level=source.thresholds.log_alert_level,
         decoder_names=names,
         lists=lists,
-        sigma=sigma,
+        sigma=replace(sigma, exceptions=exceptions.by_uuid) if exceptions.by_uuid else sigma,
         warnings=tuple(faults),
     )
 

@@ -206,6 +206,8 @@ def test_a_sigma_rule_has_a_page_and_shows_in_the_log_test(tmp_path: Path) -> No
         assert "&lt;b&gt;odd" in page and "&lt;i&gt;knock" in page
         assert f"/alerts?rule_group=sigma_{uuid_of('<b>odd')}" in links(page)
         await lab.get("/rules/300001", 404)
+        assert "/rules/silence?rule=300000" in links(page)
+        assert "&lt;if_sid&gt;300000" in await lab.get("/rules/silence?rule=300000")
 
         match = {"id": "300000", "level": 12, "description": "odd"}
         tried = {"output": {}, "sigma": {"alert": True, "output": {"rule": {"sigma": [match]}}}}

@@ -46,4 +46,4 @@ async def test_the_rehearsed_file_is_saved_only_on_request(
         await lab.post("/rules/silence", rule="5710", shown=shown, **scope)
         assert lab.node.cluster.files[FILE] == rehearsed.encode()
         assert "neither an IP address" in await lab.get("/rules/silence?rule=5710&address=web", 400)
-        assert "Sigma" in await lab.get("/rules/silence?rule=99", 404)
+        assert "no rule 99" in await lab.get("/rules/silence?rule=99", 404)

@@ -6,7 +6,7 @@ Source: spec/analysis.md 10; spec/analysis-2-rules.md 3.
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from itertools import islice
 from operator import itemgetter
 
@@ -60,6 +60,11 @@ class TreeBuilder:
     def roots(self) -> list[RuleNode]:
         """The root nodes in the order of trial."""
         return self._roots
+
+    @property
+    def ids(self) -> Container[int]:
+        """The ids of the rules in the tree; it grows with `add`."""
+        return self._by_id
 
     @property
     def windows(self) -> int:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from garrison.analysis.event import RuleInfo
+from garrison.analysis.event import Event, RuleInfo
 from garrison.analysis.sigma.conditions import RecordTest
 from garrison.analysis.sigma.index import DemandIndex
 from garrison.analysis.sigma.model import CorrelationLogic
@@ -26,12 +26,13 @@ class SigmaProgram:
     """All Sigma rules, named by their ids in Sigma. A program never changes.
 
     Each of `correlations` follows those that it counts. `silent` rules only feed correlations. `readers` has the log
-    formats for which there are rules.
+    formats for which there are rules. A rule does not match an event that passes all tests of one of its `exceptions`.
     """
 
     rules: Mapping[str, RuleInfo] = field(default_factory=dict)
     sources: Mapping[str, SourceRules] = field(default_factory=dict)
     correlations: Mapping[str, CorrelationLogic] = field(default_factory=dict)
     silent: frozenset[str] = frozenset()
+    exceptions: Mapping[str, Sequence[Sequence[Callable[[Event], bool]]]] = field(default_factory=dict)
     readers: Sequence[RecordReader] = ()
     faults: tuple[Fault, ...] = ()

@@ -55,7 +55,11 @@ class SigmaMatcher:
                         self._match(rules, record, matched)
         if not matched:
             return None
+        if program.exceptions:
+            matched = {uuid: record for uuid, record in matched.items() if not self._is_excepted(uuid, event)}
         for uuid, logic in program.correlations.items():
+            if self._is_excepted(uuid, event):
+                continue
             last = memory.groups.count(uuid, logic, matched, event.at)
             if last is not None:
                 matched[uuid] = last
@@ -74,6 +78,9 @@ class SigmaMatcher:
             is_alert=info.is_logged,
             is_mailed=info.is_mailed,
         )
+
+    def _is_excepted(self, uuid: str, event: Event) -> bool:
+        return any(all(test(event) for test in tests) for tests in self._program.exceptions.get(uuid, ()))
 
     def _match(self, source: SourceRules, record: SigmaRecord, matched: dict[str, SigmaRecord]) -> None:
         rules = source.rules

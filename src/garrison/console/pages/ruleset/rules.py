@@ -104,7 +104,7 @@ async def rule(visit: Visit) -> Page:
         raise ApiFault(404, "a rule has a number")
     versions = await _rules(visit, identity)
     if not versions:
-        return await _sigma_rule(visit, identity)
+        return _sigma_page(await sigma_rule(visit, int(identity)))
     item = in_force(versions)
     near = await visit.get(
         "/rules", q=f"details~{item['id']}", select="id,level,description,details", limit=MAX_RULES
@@ -131,12 +131,16 @@ async def rule(visit: Visit) -> Page:
     )
 
 
-async def _sigma_rule(visit: Visit, identity: str) -> Page:
-    """Show a Sigma rule. The node uses the first of several copies, by the name of their sets."""
-    found = await visit.get("/x/v1/sigma/rules", rule_ids=identity, sort="filename")
-    if not found["affected_items"]:
-        raise ApiFault(404, f"there is no rule {int(identity)}")
-    item = min(found["affected_items"], key=lambda each: each["status"] != "enabled")
+async def sigma_rule(visit: Visit, number: int) -> Item:
+    """Return a Sigma rule, or raise 404. The node uses the first of several copies, by the name of their sets."""
+    found = await visit.get("/x/v1/sigma/rules", rule_ids=number, sort="filename")
+    copies: list[Item] = found["affected_items"]
+    if not copies:
+        raise ApiFault(404, f"there is no rule {number}")
+    return min(copies, key=lambda each: each["status"] != "enabled")
+
+
+def _sigma_page(item: Item) -> Page:
     logic = json.dumps(item["logic"], indent=2, ensure_ascii=False)
     return Page("rules/sigma.html", {"rule": item, "logic": logic, "is_own": is_own})
 

@@ -8,6 +8,7 @@ from urllib.parse import urlencode
 
 from garrison.console.page import Page, PageRoute, Redirect, page_route
 from garrison.console.pages.ruleset.jobs import ROWS, bars, rehearsal_status
+from garrison.console.pages.ruleset.rules import sigma_rule
 from garrison.console.ports import ApiFault
 from garrison.console.session import error_message, message
 from garrison.console.texts.rule_items import in_force
@@ -110,12 +111,9 @@ def _scope_text(fields: FormFields) -> str:
 
 
 async def _parent(visit: Visit, fields: FormFields) -> Any:
-    versions = (await visit.get("/rules", rule_ids=fields.whole("rule", 0, 10**9)))["affected_items"]
-    if not versions:
-        raise ApiFault(
-            404, "only loaded XML rules can be silenced here; a Sigma rule needs a filter in its set"
-        )
-    return in_force(versions)
+    number = fields.whole("rule", 0, 10**9)
+    versions = (await visit.get("/rules", rule_ids=number))["affected_items"]
+    return in_force(versions) if versions else await sigma_rule(visit, number)
 
 
 async def _draft(visit: Visit, fields: FormFields) -> SilenceDraft:

@@ -1,0 +1,52 @@
+"""XML rules that silence Sigma rules, in the form that the console writes."""
+
+from __future__ import annotations
+
+import pytest
+
+from garrison.analysis.compile import compile_program
+from garrison.analysis.event import Arrival
+from garrison.analysis.program import Program
+from garrison.analysis.run import Analyzer
+from garrison.analysis.source import Source, SourceFile
+from garrison.console.texts.silence_rule import SilenceScope, silence_rule
+from tests.sigma.lab import converted, correlation, rule, set_file, uuid_of, windows
+
+RULES = converted(
+    rule("{Image: a}", title="one"),
+    rule("{Image: a}", title="other"),
+    correlation("type: event_count, rules: [one], group-by: [Image], condition: {gte: 2}, generate: true"),
+)
+
+
+def exception(title: str) -> str:
+    return silence_rule(119_000, RULES.rules[uuid_of(title)].id, SilenceScope(host="backup"), "")
+
+
+def compiled(text: str) -> Program:
+    return compile_program(Source(rules=(SourceFile(path="0.xml", text=text.encode()), set_file(RULES))))
+
+
+def titles(program: Program, *hosts: bytes) -> list[set[str]]:
+    analyzer, found = Analyzer(program, host_name=b"gate"), []
+    for host in hosts:
+        location = b"[001] (%s) any->EventChannel" % host
+        verdict = analyzer.analyze(Arrival("f", location, windows(Image="a").encode(), 1e9))
+        assert verdict and verdict.sigma and verdict.sigma.rule
+        found.append({match.title for match in verdict.sigma.rule.matches})
+    return found
+
+
+@pytest.mark.parametrize(("title", "left"), [("one", {"other"}), ("many", {"one", "other"})])
+def test_an_exception_silences_one_rule_on_one_host_and_is_not_counted(title: str, left: set[str]) -> None:
+    program = compiled(exception(title))
+    assert not program.warnings and not program.rules
+    assert titles(program, b"backup", b"web", b"web") == [left, {"one", "other"}, {"one", "other", "many"}]
+
+
+@pytest.mark.parametrize("options", ["", "<options>no_log</options><check_diff />"])
+def test_another_child_of_a_sigma_rule_silences_nothing(options: str) -> None:
+    program = compiled(exception("one").replace("<options>no_log</options>", options))
+    (warning,) = program.warnings
+    assert "0.xml:3" in str(warning) and "no valid exception" in str(warning)
+    assert titles(program, b"backup") == [{"one", "other"}]
