@@ -24,7 +24,7 @@ Garrison contains its own decoders and rules (`garrison/ruleset`). They cover Li
 * **Ids**: 1 to 9 are the roots of the event categories, and 200000 to 209999 are the rules below. Use 100000 to 120000 for your own.
 * **Together with another ruleset**: name the folders of both in `<ruleset>`, and add `<rule_exclude>8001-roots.xml</rule_exclude>`, because the other ruleset has its own roots. The other ruleset then works as before, and this one tests the remaining events. Its top rules have `accuracy="0"` and are therefore tested last.
 * **Levels**: 0 is silent, 2 is recorded, 3 is a normal event, and 5 is a failure or a refusal. 7 and 8 need a look, 10 is a series that forms an attack, and 12 or more needs action at once.
-* **One attack, few alerts**: a rule with a value under "throttled by" alerts once an hour for that value. It alerts again when the level rises, and after 100 and 1,000 events. These alerts show the count in `data.throttle.count`.
+* **One attack, few alerts**: a rule with a value under "throttled by" alerts once an hour for that value. It alerts again when the level rises, and after 1,000 and 10,000 events. These alerts show the count in `data.throttle.count`. A brute force raises one alert of level 10, after the level 5 alert for its first guess ([reasons](decisions/031-rules-for-current-software.md)).
 * **Common fields**: the source address is `srcip` for every product. `dstuser` is the account that is used or changed, and `srcuser` is the acting user. sshd keeps an unknown user in `srcuser`. The product's own field names stay too.
 * **Rules without a row below** raise no alert. They collect the messages of one program.
 * **ATT&CK**: alerts show the names of techniques and tactics. `scripts/attack-table` updates the table of names.
@@ -124,7 +124,7 @@ def _row(group: RuleElementNode, rule: RuleElementNode) -> str:
         (rule.attribute("level") or b"").decode(),
         said["description"],
         _after(rule, said),
-        (said["throttle"] or "host") if "throttle" in said else "",
+        (said["throttle"].replace("|", " or ") or "host") if "throttle" in said else "",
         ", ".join(techniques),
         " ".join(shown),
     )

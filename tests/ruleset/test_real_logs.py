@@ -32,19 +32,41 @@ def test_a_server_under_attack_shows_each_attacker_and_the_one_real_login() -> N
         200107: 17,  # the first unknown user of an address
         200201: 8,  # with the next one: the first failed password of the other addresses
         200104: 1,
-        200209: 7,  # with the next one: six brute force attacks, and three reminders
+        200209: 4,  # with the next one: six brute force attacks
         200110: 2,
         200124: 1,  # many addresses try root
-        200109: 3,  # too many failures on one connection
-        200115: 10,  # ten scanners
+        200109: 2,  # too many failures on one connection, for root and for admin
+        200115: 6,  # scanners that have not guessed a password before
         200101: 1,  # the real login, and its session
         200204: 1,
     }
     worst = [each for each in verdicts if each.event.static.get("srcip") == b"183.62.140.253"]
     shown = [each for each in worst if each.is_alert]
     assert len(worst) > 800
-    assert [each.level for each in shown] == [5, 10, 10]
-    assert int(shown[-1].event.by_name[COUNT_FIELD]) >= 100
+    assert [each.level for each in shown] == [5, 10]
+    assert int(shown[-1].event.by_name[COUNT_FIELD]) == 17
+
+
+@pytest.mark.parametrize(("name", "attacks"), [("OpenSSH_2k.log", 7), ("Linux_2k.log", 32)])
+def test_each_attack_is_one_alert_of_level_10(name: str, attacks: int) -> None:
+    sources = [each.event.static.get("srcip") for each in judged(name) if each.is_alert and each.level >= 10]
+    assert len(sources) == len(set(sources)) == attacks
+
+
+@pytest.mark.parametrize(
+    ("line", "levels"),
+    [
+        (b"sshd[9]: error: kex_exchange_identification: Connection closed by remote host", [5]),
+        (b"sshd[9]: Disconnecting: Too many authentication failures for admin [preauth]", [8]),
+        (b"su[9]: FAILED SU (to ben) ana on pts/0", [5, 10]),
+        (b"su[9]: FAILED su for root by ana", [9]),
+        (b"login[9]: FAILED LOGIN (1) on '/dev/tty1' FOR 'root', Authentication failure", [5]),
+        (b"charon[9]: 12[IKE] EAP method EAP_MSCHAPV2 failed for peer ana", [5, 10]),
+    ],
+)
+def test_an_attack_without_an_address_is_a_series_too(line: bytes, levels: list[int]) -> None:
+    verdicts = judge_all([(b"/var/log/x", b"Nov 25 10:00:00 gate " + line)] * 200)
+    assert [each.level for each in verdicts if each.is_alert] == levels
 
 
 def test_a_scan_of_a_server_that_accepts_only_keys_raises_two_alerts() -> None:

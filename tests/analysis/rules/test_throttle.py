@@ -13,6 +13,8 @@ RULES = (
     child(101, "<action>guess</action>" + SERIES)
     + child(102, "<action>worse</action>" + SERIES, 'level="9"')
     + child(103, "<action>side</action>" + SERIES.replace(" series", ' opens="no" series'))
+    + child(104, '<action>probe</action><throttle timeframe="60" joins="s">srcip</throttle>')
+    + child(105, '<action>crash</action><throttle timeframe="60" joins="s">srcip</throttle>', 'level="9"')
 )
 
 
@@ -29,10 +31,33 @@ def test_a_long_series_alerts_with_its_count_and_stays_recorded() -> None:
     verdicts = [lab.analyze(log()) for _ in range(1_100)]
     assert [each.event.by_name.get(COUNT_FIELD) for each in verdicts if each.is_alert] == [
         None,
-        b"100",
         b"1000",
     ]
     assert all(each.is_recorded for each in verdicts)
+
+
+def test_a_series_that_goes_on_keeps_its_level_and_count() -> None:
+    lab = Lab(RULES)
+    verdicts = []
+    for action in ["guess", "worse"] * 5 + ["guess"] * 6:
+        verdicts.append(lab.analyze(log(action)))
+        lab.wait(10)
+    shown = [(at, each.event.by_name.get(COUNT_FIELD)) for at, each in enumerate(verdicts) if each.is_alert]
+    assert shown == [(0, None), (1, b"2"), (7, b"8"), (15, None)]
+
+
+def test_a_joining_rule_yields_to_a_series_but_never_hides_it() -> None:
+    assert alerts(Lab(RULES), log("probe"), log("probe"), log()) == [True, False, True]
+    lab = Lab(RULES)
+    assert alerts(lab, log(), log("probe"), log("crash"), log("probe", "b")) == [True, False, True, True]
+    lab.wait(60)
+    assert alerts(lab, log("probe")) == [True]
+
+
+def test_a_second_field_stands_in_for_a_missing_one() -> None:
+    lab = Lab(child(101, '<action>guess</action><throttle timeframe="60">srcip | action</throttle>'))
+    logs = log(address=""), log(address="guess")
+    assert alerts(lab, *logs, *logs) == [True, True, False, False]
 
 
 def test_a_higher_level_alerts_once() -> None:
@@ -76,7 +101,14 @@ def test_a_series_survives_a_reload_but_not_a_full_table() -> None:
 
 
 @pytest.mark.parametrize(
-    "attributes", ["", 'timeframe="0"', 'timeframe="9" by="a"', 'timeframe="9" opens="no"']
+    "attributes",
+    [
+        "",
+        'timeframe="0"',
+        'timeframe="9" by="a"',
+        'timeframe="9" opens="no"',
+        'timeframe="9" series="a" joins="a"',
+    ],
 )
 def test_wrong_attributes_are_errors(attributes: str) -> None:
     (fault,) = told(child(101, f"<throttle {attributes}>srcip</throttle>"))

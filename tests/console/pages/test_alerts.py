@@ -279,3 +279,8 @@ def test_links_lead_from_brute_force_to_the_export_of_an_address(tmp_path: Path)
         assert dict(file.headers)["Content-Disposition"].endswith(".jsonl")
 
     on_page(tmp_path, work)
+
+
+@pytest.mark.parametrize(("count", "shown"), [("17", "17"), ("many", ""), ({"a": 1}, "")])
+def test_a_row_has_the_count_of_its_series(count: object, shown: str) -> None:
+    assert row_of({"data": {"throttle": {"count": count}}}).count == shown

@@ -19,7 +19,7 @@ from garrison.analysis.rules.alias import compile_alias
 from garrison.analysis.rules.conditions import BadCondition
 from garrison.analysis.rules.draft import PATTERNS, Networks, RepeatedOption, RuleDraft, compile_or_report
 from garrison.analysis.rules.text import CORRELATION_OPTIONS, ListCondition
-from garrison.analysis.rules.throttle import ThrottleOption
+from garrison.analysis.rules.throttle import ThrottleOption, first_value
 from garrison.analysis.syntax import RuleElementNode
 
 MAX_FIRST_BYTES, MAX_PIECE_BYTES = 2_047, 2_048
@@ -283,9 +283,10 @@ def _listed_fields(child: RuleElementNode) -> tuple[conditions.Value, ...]:
 def _throttle(child: RuleElementNode, draft: RuleDraft) -> None:
     given = {name.lower(): value for name, value in child.attributes}
     seconds, series, opens = given.pop("timeframe", b""), given.pop("series", b""), given.pop("opens", b"yes")
+    joins = given.pop("joins", b"")
     if given:
         found = f"unknown attribute {shown(min(given))} of <throttle>"
-        draft.report.error(child.spot, found, "use only timeframe, series and opens")
+        draft.report.error(child.spot, found, "use only timeframe, series, joins and opens")
     elif not _SECONDS.fullmatch(seconds):
         draft.report.error(
             child.spot, f'timeframe="{shown(seconds)}" of <throttle>', "use 1 to 999999 seconds"
@@ -294,15 +295,22 @@ def _throttle(child: RuleElementNode, draft: RuleDraft) -> None:
         draft.report.error(
             child.spot, f'opens="{shown(opens)}" of <throttle>', "use yes, or no with a series"
         )
+    elif joins and joins == series:
+        draft.report.error(child.spot, f'joins="{shown(joins)}" of <throttle>', "name another series")
     else:
         names = [name.strip() for name in child.text.split(b",") if name.strip()]
         draft.rule.throttle = ThrottleOption(
             series=series or b"%d" % draft.rule.id,
             timeframe_s=int(seconds),
-            values=tuple(conditions.named(name) for name in names if not name.endswith(b"?")),
-            optional_values=tuple(conditions.named(name[:-1]) for name in names if name.endswith(b"?")),
+            values=tuple(_series_field(name) for name in names if not name.endswith(b"?")),
+            optional_values=tuple(_series_field(name[:-1]) for name in names if name.endswith(b"?")),
             opens=opens == b"yes",
+            joins=joins,
         )
+
+
+def _series_field(text: bytes) -> conditions.Value:
+    return first_value([conditions.named(name.strip()) for name in text.split(b"|")])
 
 
 def _alias(child: RuleElementNode, draft: RuleDraft) -> None:

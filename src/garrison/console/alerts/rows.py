@@ -45,6 +45,7 @@ class AlertRow:
     band: str = ""
     rule: str = ""
     description: str = ""
+    count: str = ""
     agent: str = ""
     agent_name: str = ""
     node: str = ""
@@ -79,6 +80,7 @@ def row_of(alert: Mapping[str, Any], *, is_event: bool = False) -> AlertRow:
         band=band_of(level) if is_level else "",
         rule=_text(member(alert, "rule", "id")),
         description=title or _text(alert.get("id")),
+        count="" if is_event else _series_count(alert),
         agent=_text(member(alert, "agent", "id")),
         agent_name=_text(member(alert, "agent", "name")),
         node=_text(alert.get("node")),
@@ -90,6 +92,11 @@ def row_of(alert: Mapping[str, Any], *, is_event: bool = False) -> AlertRow:
         json=cut(json.dumps(alert, ensure_ascii=False, indent=2)),
         facts=tuple(_facts(alert.get("data"))),
     )
+
+
+def _series_count(alert: Mapping[str, Any]) -> str:
+    count = _text(member(alert, "data", "throttle", "count"))
+    return count if re.fullmatch(r"[0-9]{1,12}", count) else ""
 
 
 def with_translations(events: bytes, phrases: Phrasebook) -> bytes:

@@ -97,7 +97,7 @@
   <rule id="200109" level="8">
     <if_sid>200100</if_sid>
     <regex type="pcre2">^Disconnecting.*: Too many authentication failures|^error: maximum authentication attempts exceeded</regex>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="login">srcip|srcuser</throttle>
     <alias name="dstuser">srcuser</alias>
     <description>sshd: a connection was closed after too many failed logins.</description>
     <mitre>
@@ -169,7 +169,7 @@
   <rule id="200115" level="5">
     <if_sid>200100</if_sid>
     <regex type="pcre2">^(?:Did not receive identification string from|Bad protocol version identification|banner exchange:|ssh_dispatch_run_fatal: Connection from) |kex_exchange_identification: |^Disconnecting .*: (?:Change of username or service not allowed|Packet corrupt)</regex>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600" series="ssh-probe" joins="login">srcip|program_name</throttle>
     <description>sshd: a client did not follow the SSH protocol.</description>
     <mitre>
       <id>T1046</id>
@@ -180,7 +180,7 @@
   <rule id="200116" level="8" frequency="6" timeframe="360">
     <if_matched_sid>200115</if_matched_sid>
     <same_srcip />
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600" series="ssh-probe" joins="login">srcip</throttle>
     <description>sshd: $(srcip) scans the server.</description>
     <mitre>
       <id>T1046</id>
@@ -210,7 +210,7 @@
   <rule id="200119" level="4">
     <if_sid>200100</if_sid>
     <match>Unable to negotiate with |no matching cipher found|no matching host key type found|no matching key exchange method found</match>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600" series="ssh-probe" joins="login">srcip</throttle>
     <description>sshd: no common algorithm with $(srcip).</description>
   </rule>
 
@@ -277,7 +277,7 @@
   <rule id="200126" level="6">
     <if_sid>200100</if_sid>
     <match>^drop connection #</match>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600" joins="login">srcip</throttle>
     <description>sshd: a connection from $(srcip) was dropped: $(reason).</description>
     <mitre><id>T1110</id></mitre>
     <group>access_denied,pci_dss_10.2.4,</group>
@@ -286,7 +286,7 @@
   <rule id="200127" level="4">
     <if_sid>200100</if_sid>
     <match>^Timeout before authentication|^fatal: Timeout before authentication</match>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600" series="ssh-probe" joins="login">srcip</throttle>
     <description>sshd: $(srcip) did not log in within the time limit.</description>
     <mitre><id>T1046</id></mitre>
     <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>

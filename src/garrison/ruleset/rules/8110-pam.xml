@@ -12,7 +12,7 @@
   <rule id="200201" level="5">
     <if_sid>200200</if_sid>
     <match>authentication failure; </match>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="login">srcip|srcuser|dstuser</throttle>
     <regex type="pcre2" negate="yes">^PAM \d</regex>
     <description>PAM: an authentication for $(program_name) failed.</description>
     <mitre>
@@ -24,7 +24,7 @@
   <rule id="200202" level="5">
     <if_sid>200200</if_sid>
     <regex type="pcre2">^PAM \d+ more authentication failures?; </regex>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="login">srcip|srcuser|dstuser</throttle>
     <description>PAM: more than one authentication failed on one connection.</description>
     <mitre>
       <id>T1110.001</id>
@@ -107,6 +107,7 @@
   <rule id="200211" level="5">
     <if_sid>200200</if_sid>
     <regex type="pcre2">account (?:\S+ )?has (?:expired|password expired)</regex>
+    <throttle timeframe="3600">dstuser</throttle>
     <description>PAM: a login with an account that has expired.</description>
     <group>access_denied,pci_dss_10.2.4,nist_800_53_AC.2,</group>
   </rule>

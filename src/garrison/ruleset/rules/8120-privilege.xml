@@ -30,6 +30,7 @@
   <rule id="200303" level="5">
     <if_sid>200300</if_sid>
     <regex type="pcre2">^(?:\s*\S+ : |@cee:.{0,80}"reason":")(?:\d+ incorrect password attempt|a (?:password|terminal) is required)</regex>
+    <throttle timeframe="3600" series="login">srcip|srcuser|dstuser</throttle>
     <description>sudo: $(srcuser) gave a wrong password.</description>
     <mitre>
       <id>T1548.003</id>
@@ -41,6 +42,7 @@
   <rule id="200304" level="10">
     <if_sid>200303</if_sid>
     <regex type="pcre2">[ "](?:[3-9]|\d\d+) incorrect password attempts</regex>
+    <throttle timeframe="3600" series="login">srcip|srcuser|dstuser</throttle>
     <description>sudo: $(srcuser) entered several wrong passwords.</description>
     <mitre>
       <id>T1548.003</id>
@@ -99,6 +101,7 @@
   <rule id="200323" level="5">
     <if_sid>200320</if_sid>
     <match>^FAILED SU |^FAILED su for |^- |^BAD SU </match>
+    <throttle timeframe="3600" series="login">srcip|srcuser|dstuser</throttle>
     <description>su: $(srcuser) failed to become $(dstuser).</description>
     <mitre>
       <id>T1110.001</id>
@@ -110,6 +113,7 @@
   <rule id="200324" level="9">
     <if_sid>200323</if_sid>
     <user>^root$</user>
+    <throttle timeframe="3600">srcuser</throttle>
     <description>su: $(srcuser) failed to become root.</description>
     <mitre>
       <id>T1110.001</id>
@@ -120,6 +124,7 @@
 
   <rule id="200325" level="10" frequency="6" timeframe="120">
     <if_matched_sid>200323</if_matched_sid>
+    <throttle timeframe="3600">srcuser</throttle>
     <description>su: many failures within two minutes.</description>
     <mitre>
       <id>T1110.001</id>

@@ -295,6 +295,7 @@
   <rule id="200820" level="5">
     <if_sid>200819</if_sid>
     <match>^FAILED LOGIN </match>
+    <throttle timeframe="3600" series="login">srcip|srcuser|dstuser</throttle>
     <description>login: $(dstuser) failed to log in at the machine.</description>
     <mitre>
       <id>T1110.001</id>

@@ -100,7 +100,7 @@
   <rule id="201008" level="9">
     <if_sid>201001, 201002, 201003, 201005</if_sid>
     <id>^2</id>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600" series="web-answer">srcip</throttle>
     <url type="pcre2" negate="yes">(?i)^(?:/|[^?]*\.(?:html?|css|js|txt|png|jpe?g|gif|svg|ico))\?</url>
     <description>Web attack: the server answered an attack of $(srcip) with status $(id). Check whether it worked.</description>
     <mitre>
@@ -137,7 +137,7 @@
     <if_sid>201010</if_sid>
     <id>^2</id>
     <url type="pcre2" negate="yes">(?i)^(?:/|[^?]*\.(?:html?|css|js|txt|png|jpe?g|gif|svg|ico))\?</url>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600" series="web-answer">srcip</throttle>
     <description>Web attack: the server answered one of many attacks of $(srcip) with status $(id). Check whether it worked.</description>
     <mitre><id>T1190</id></mitre>
     <group>web_attack_success,attack,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
@@ -146,7 +146,7 @@
   <rule id="201020" level="5">
     <if_sid>201000</if_sid>
     <id>^4</id>
-    <throttle timeframe="3600" series="web-refusal">srcip</throttle>
+    <throttle timeframe="3600" series="web-refusal" joins="web-attack">srcip</throttle>
     <description>Web access: the request was refused ($(id)).</description>
     <group>web_error,pci_dss_6.5,pci_dss_11.4,</group>
   </rule>
@@ -160,7 +160,7 @@
   <rule id="201022" level="5">
     <if_sid>201020</if_sid>
     <id>^401$|^403$</id>
-    <throttle timeframe="3600" series="web-refusal">srcip</throttle>
+    <throttle timeframe="3600" series="web-refusal" joins="web-attack">srcip</throttle>
     <description>Web access: $(srcip) may not see $(url).</description>
     <group>web_error,access_denied,pci_dss_6.5,pci_dss_10.2.4,</group>
   </rule>
@@ -168,7 +168,7 @@
   <rule id="201023" level="10" frequency="12" timeframe="60">
     <if_matched_sid>201020</if_matched_sid>
     <same_srcip />
-    <throttle timeframe="3600" series="web-refusal">srcip</throttle>
+    <throttle timeframe="3600" series="web-refusal" joins="web-attack">srcip</throttle>
     <description>Web access: $(srcip) got many refusals; it looks for files that are not there.</description>
     <mitre>
       <id>T1595.003</id>
@@ -296,7 +296,7 @@
   <rule id="201112" level="5">
     <if_sid>201101</if_sid>
     <match>client denied by server configuration</match>
-    <throttle timeframe="3600" series="web-refusal">srcip</throttle>
+    <throttle timeframe="3600" series="web-refusal" joins="web-attack">srcip</throttle>
     <description>Apache: the configuration denies access to $(srcip).</description>
     <group>apache_denied,access_denied,pci_dss_10.2.4,</group>
   </rule>
@@ -304,7 +304,7 @@
   <rule id="201104" level="10" frequency="8" timeframe="120">
     <if_matched_group>apache_denied</if_matched_group>
     <same_srcip />
-    <throttle timeframe="3600" series="web-refusal">srcip</throttle>
+    <throttle timeframe="3600" series="web-refusal" joins="web-attack">srcip</throttle>
     <description>Apache: $(srcip) was denied repeatedly.</description>
     <mitre>
       <id>T1595.003</id>
@@ -326,7 +326,7 @@
   <rule id="201106" level="6">
     <if_sid>201101</if_sid>
     <match>Invalid URI in request|AH00126|request failed: URI too long|AH00566|AH00127|AH10244</match>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600" series="web-attack">srcip</throttle>
     <description>Apache: $(srcip) sent a request that no browser sends.</description>
     <mitre>
       <id>T1190</id>
@@ -403,7 +403,7 @@
   <rule id="201123" level="5">
     <if_sid>201121</if_sid>
     <match>access forbidden by rule|is forbidden</match>
-    <throttle timeframe="3600" series="web-refusal">srcip</throttle>
+    <throttle timeframe="3600" series="web-refusal" joins="web-attack">srcip</throttle>
     <description>nginx: $(srcip) may not see $(url).</description>
     <mitre>
       <id>T1595.003</id>

@@ -125,6 +125,7 @@
   <rule id="201541" level="5">
     <if_sid>201540</if_sid>
     <regex type="pcre2">^\S+ \S+ (?:wazuh-\w+: )?[A-Z]+: (?:\[[^\]]{0,64}\] ){0,2}Invalid password provided by </regex>
+    <throttle timeframe="3600" series="enrollment">srcip</throttle>
     <description>Node: an agent sent a wrong password for enrollment from $(srcip).</description>
     <mitre>
       <id>T1110.001</id>
@@ -135,6 +136,7 @@
   <rule id="201542" level="10" frequency="6" timeframe="300">
     <if_matched_sid>201541</if_matched_sid>
     <same_srcip />
+    <throttle timeframe="3600" series="enrollment">srcip</throttle>
     <description>Node: $(srcip) guesses the password for enrollment.</description>
     <mitre>
       <id>T1110.001</id>
@@ -159,6 +161,7 @@
   <rule id="201545" level="5">
     <if_sid>201540</if_sid>
     <regex type="pcre2">^\S+ \S+ (?:wazuh-\w+: )?[A-Z]+: (?:\[[^\]]{0,64}\] ){0,2}\((?:1408|1213)\): </regex>
+    <throttle timeframe="3600">srcip</throttle>
     <description>Node: an agent that is not known or comes from the wrong address was refused.</description>
     <mitre>
       <id>T1078</id>
@@ -189,6 +192,7 @@
   <rule id="201548" level="10" frequency="12" timeframe="120">
     <if_sid>201545, 201546, 201547</if_sid>
     <if_matched_group>agent_refused</if_matched_group>
+    <throttle timeframe="3600" />
     <description>Node: agents are refused repeatedly; somebody may be trying keys.</description>
     <mitre>
       <id>T1110</id>

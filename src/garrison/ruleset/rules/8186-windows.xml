@@ -20,7 +20,7 @@
     <if_sid>203100</if_sid>
     <field name="win.system.eventID" type="osmatch">^4625$</field>
     <options>no_full_log</options>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="login">srcip|dstuser</throttle>
     <description>Windows: a login of $(win.eventdata.targetUserName) failed on $(win.system.computer).</description>
     <mitre>
       <id>T1110.001</id>
@@ -220,7 +220,7 @@
     <field name="win.system.eventID" type="osmatch">^4768$|^4771$|^4776$</field>
     <field name="win.system.severityValue" type="pcre2">^AUDIT_FAILURE$</field>
     <options>no_full_log</options>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="login">srcip|dstuser</throttle>
     <description>Windows: a domain login of $(win.eventdata.targetUserName) failed.</description>
     <mitre>
       <id>T1110.001</id>

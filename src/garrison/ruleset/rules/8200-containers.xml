@@ -141,6 +141,7 @@
   <rule id="202034" level="7">
     <if_sid>202031</if_sid>
     <match>Unable to authenticate the request</match>
+    <throttle timeframe="3600" />
     <description>kubelet: a request without valid credentials was refused.</description>
     <mitre>
       <id>T1613</id>

@@ -80,6 +80,7 @@
   <rule id="202532" level="5">
     <if_sid>202530</if_sid>
     <regex type="pcre2">EAP method \S+ failed for peer|but MAC mismatched|received AUTHENTICATION_FAILED notify|no trusted \S+ public key found for|no shared key found for</regex>
+    <throttle timeframe="3600">srcip|dstuser</throttle>
     <description>strongSwan: a login failed.</description>
     <mitre>
       <id>T1110.001</id>
@@ -102,6 +103,7 @@
   <rule id="202534" level="3">
     <if_sid>202530</if_sid>
     <regex type="pcre2">no (?:IKE|peer) config found for |received proposals unacceptable|received proposals inacceptable</regex>
+    <throttle timeframe="3600">srcip</throttle>
     <description>strongSwan: $(srcip) proposed settings that the server does not accept.</description>
     <group>recon,</group>
   </rule>
@@ -117,6 +119,7 @@
   <rule id="202551" level="5">
     <if_sid>202550</if_sid>
     <regex type="pcre2">: Invalid (?:handshake initiation|MAC of handshake|handshake response)|Packet has unallowed src IP</regex>
+    <throttle timeframe="3600" />
     <description>WireGuard: a peer with an unknown key connected.</description>
     <mitre>
       <id>T1133</id>

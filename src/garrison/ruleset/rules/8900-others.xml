@@ -51,6 +51,7 @@
   <rule id="200834" level="5">
     <if_sid>200829</if_sid>
     <regex type="pcre2">(?i)authentication fail(?:ed|ure)|(?:failed|invalid|bad) (?:login|password)|login (?:failed|incorrect)|couldn't authenticate user</regex>
+    <throttle timeframe="3600">program_name?</throttle>
     <description>A login failed.</description>
     <mitre>
       <id>T1110.001</id>
