@@ -6,7 +6,9 @@ import asyncio
 
 import pytest
 
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.fabric.lease_store import HEAD_START_S, Lease
+from garrison.fabric.presence_store import REFRESH_S, Presence
 from garrison.fabric.terms import read_terms
 from garrison.ground.tasks import Stop, start
 from tests.support.clock import FakeClock
@@ -90,5 +92,32 @@ def test_the_first_member_gets_the_first_term_if_it_starts_in_time(first_starts:
         assert second.holder() == ("m1" if first_starts else "m2")
         stop.set()
         await asyncio.gather(*running)
+
+    asyncio.run(scene())
+
+
+def test_a_master_stops_although_the_engine_confirms_no_write(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def no_answer(*_: object) -> None:
+        await asyncio.Event().wait()
+
+    async def scene() -> None:
+        link, clock, stop = Hub().link("m1"), FakeClock(), Stop()
+        info = NodeInfo(name="m1", instance="i", type="master", version="1", address="::1", joined_at=1.0)
+        lease, presence = Lease(link, clock, "one", is_candidate=True), Presence(link, clock, info)
+        running = asyncio.gather(lease.run(stop), presence.run(stop))
+        await until(lease.is_held)
+        monkeypatch.setattr("garrison.fabric.lease_store.TRY_WITHIN_S", 0.01)
+        for name in ("update", "delete"):
+            monkeypatch.setattr(MemoryBucket, name, no_answer)
+        await clock.advance(REFRESH_S)
+        stop.set()
+
+        async def has_ended() -> bool:
+            await clock.advance(1)
+            return running.done()
+
+        await until(has_ended)
+        await running
+        assert not lease.is_held()
 
     asyncio.run(scene())

@@ -262,9 +262,10 @@ class Lease:
             self._owns = False
             self._stepping_down_until = self._clock.monotonic() + LEASE_S
             try:
-                bucket = await self._link.bucket("lease", ttl_s=LEASE_S)
-                await bucket.delete(KEY, self._revision)
-            except FabricError as error:
+                async with asyncio.timeout(TRY_WITHIN_S):
+                    bucket = await self._link.bucket("lease", ttl_s=LEASE_S)
+                    await bucket.delete(KEY, self._revision)
+            except (FabricError, TimeoutError) as error:
                 log.debug("lease not returned, it expires: %s", error)
             self._become(None)
 

@@ -17,7 +17,7 @@ from garrison.ground import version
 from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, KeyTaken, PeerError, Refused, WrongRevision
 from garrison.ground.log import printable
-from garrison.ground.tasks import Stop, TaskSet, follow, keep_running, pause
+from garrison.ground.tasks import Stop, TaskSet, first_of, follow, keep_running, pause
 
 log = logging.getLogger(__name__)
 
@@ -29,6 +29,10 @@ REFRESH_S = 2.5
 
 RETRY_S = 1.0
 """Halved: more load on an engine that is away. Doubled: the node returns later."""
+
+LEAVE_WITHIN_S = 2.0
+"""A node that stops waits this long for its last refresh, and then for the deletion. Halved: a slow engine keeps the
+entry until it expires. Doubled: a member without a majority stops later."""
 
 
 class Presence:
@@ -79,13 +83,20 @@ class Presence:
         task_set = TaskSet("presence")
         task_set.start(keep_running(self._clock, self._follow, stop, name="presence"), name="follow")
         try:
-            while True:
-                done = await self._refresh()
-                if not await pause(self._clock, REFRESH_S if done else RETRY_S, stop):
-                    break
+            (await first_of(self._keep_entry(stop), self._overdue(stop))).result()
         finally:
-            await self._leave()
+            (await first_of(self._leave(), self._clock.sleep(LEAVE_WITHIN_S))).result()
             await task_set.end()
+
+    async def _keep_entry(self, stop: Stop) -> None:
+        while True:
+            done = await self._refresh()
+            if not await pause(self._clock, REFRESH_S if done else RETRY_S, stop):
+                return
+
+    async def _overdue(self, stop: Stop) -> None:
+        await stop.wait()
+        await self._clock.sleep(LEAVE_WITHIN_S)
 
     async def _refresh(self) -> bool:
         node_info = replace(self._node_info, refreshed_at=self._clock.now().timestamp())

@@ -32,6 +32,10 @@ _CONSUMER_IDLE_S = 15.0
 """Time after which the engine deletes a consumer without a reader. Halved: a slow network may lose its watch. Doubled:
 dead consumers use memory for longer."""
 
+END_WITHIN_S = 0.25
+"""Wait for the deletion of a consumer, which a member without a majority never confirms. Halved: a node that stops may
+leave consumers until they expire. Doubled: each stage of the last member's stop takes as much longer."""
+
 
 def delivery(reply: str) -> tuple[int, int, int]:
     """The sequence in the stream, the sequence of the consumer, and the number of pending messages, from a reply
@@ -123,9 +127,9 @@ async def end_consumer(session: EngineSession, stream: str, consumer: str, subsc
         except FabricError:
             pass
 
-    # Shielded, because a cancellation often ends the watch. The timeout still limits it.
+    # Shielded, because a cancellation often ends the watch. The request goes on until its own timeout.
     try:
-        async with asyncio.timeout(OPERATION_TIMEOUT_S):
+        async with asyncio.timeout(END_WITHIN_S):
             await asyncio.shield(start(forget(), name="fabric.forget"))
     except TimeoutError:
         log.debug("A watch of %s could not be ended in time", stream)
