@@ -174,6 +174,24 @@ def test_the_state_indexes_follow_the_hosts(
         lab.run(lab.clock.advance(300))
         assert after_step(hotfixes, "package.hotfix.name") == dict.fromkeys("acde", 1)
 
+        peer.put(f"/{hotfixes}/_block/write").raise_for_status()
+        hosts.put(1, tables.HOTFIXES, hotfix="f")
+        hosts.put(1, tables.GROUPS, group_name="staff")
+        for _ in range(2):
+            lab.run(sync.step())
+        assert "blocked" in sync.problem
+        assert search(peer, "wazuh-states-inventory-groups-*")["hits"]["total"]["value"] == 1
+
+        peer.delete(f"/{hotfixes}").raise_for_status()
+        peer.delete("/_template/garrison-states-inventory-hotfixes").raise_for_status()
+        peer.put(f"/{hotfixes}", json={"mappings": {"dynamic": "strict"}}).raise_for_status()
+        lab.run(lab.clock.advance(300))
+        lab.run(sync.step())
+        assert "refused 5 documents" in sync.problem
+        peer.put(f"/{hotfixes}/_mapping", json={"dynamic": True}).raise_for_status()
+        lab.run(sync_of(lab, {}).step())  # a restart
+        assert search(peer, hotfixes)["hits"]["total"]["value"] == 5
+
 
 def test_a_real_node_adds_and_deletes_findings(tmp_path: Path, peer: httpx.Client) -> None:
     def cves() -> set[str]:

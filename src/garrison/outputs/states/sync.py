@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
+from collections import deque
 from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import Any
@@ -43,6 +44,8 @@ _INDEXES = (*INVENTORY_INDEXES, VULNERABILITY_INDEX)
 class _SentRevisions(msgspec.Struct):
     uuid: str = ""
     agents: dict[str, str] = {}
+    refused: set[str] = set()
+    """Agents with refused documents. Each check tries them again, also after a restart."""
 
 
 class StateIndexSync:
@@ -56,6 +59,8 @@ class StateIndexSync:
         self._path = context.folder / "states.json"
         self._sent: dict[str, _SentRevisions] = {}
         self._revisions: dict[str, dict[str, str]] = {index.table.name: {} for index in INVENTORY_INDEXES}
+        self._order = deque(_INDEXES)
+        """An index that fails comes last in the next round, so that it does not block the others."""
         self._moment = 0
         self._checked_at = -math.inf
         self._failure = ""
@@ -95,15 +100,22 @@ class StateIndexSync:
         await asyncio.to_thread(self._read_revisions, is_check)
         if not any(self._revisions.values()):
             return
-        for index in INVENTORY_INDEXES:
-            await self._send(index, self._revisions[index.table.name], is_check)
-        if (found := await self._sources.finding_revisions()) is not None:
-            # Hosts without findings count too, because another master may have sent some.
-            hosts = dict.fromkeys(self._revisions[VULNERABILITY_INDEX.table.name], "")
-            await self._send(VULNERABILITY_INDEX, {**hosts, **found}, is_check)
+        for index in tuple(self._order):
+            self._order.rotate(-1)
+            if (revisions := await self._wanted(index)) is not None:
+                await self._send(index, revisions, is_check)
         if is_check:
             self._checked_at = now
             await asyncio.to_thread(self._save)
+
+    async def _wanted(self, index: StateIndex) -> Mapping[str, str] | None:
+        """Return the revision of each agent; None while the findings are not known."""
+        hosts = self._revisions[index.table.name]
+        if index is not VULNERABILITY_INDEX:
+            return hosts
+        found = await self._sources.finding_revisions()
+        # Hosts without findings count too, because another master may have sent some.
+        return None if found is None else {**dict.fromkeys(hosts, ""), **found}
 
     async def _send(self, index: StateIndex, revisions: Mapping[str, str], is_check: bool) -> None:
         sent = self._sent[index.name]
@@ -112,7 +124,10 @@ class StateIndexSync:
         client = StateIndexClient(self._call, index, self._sources.cluster)
         if (uuid := await client.open()) != sent.uuid:
             sent.uuid, sent.agents = uuid, {}
-        for agent in sorted({agent for agent, _ in revisions.items() ^ sent.agents.items()}):
+        due = {agent for agent, _ in revisions.items() ^ sent.agents.items()}
+        if is_check:
+            due |= sent.refused
+        for agent in sorted(due):
             if not self._sources.is_sender():
                 return
             findings = await self._sources.findings(agent) if index is VULNERABILITY_INDEX else None
@@ -126,10 +141,13 @@ class StateIndexSync:
             if refused := await client.replace(agent, wanted):
                 text = f"wazuh-states-{index.name} refused {len(refused)} documents of agent {agent}: {refused[0]}"
                 self._refusals[index.name, agent] = self._connection.masked(text)
+                sent.refused.add(agent)
+            else:
+                sent.refused.discard(agent)
             if agent in revisions:
                 sent.agents[agent] = revisions[agent]
             else:
-                del sent.agents[agent]
+                sent.agents.pop(agent, None)
 
     async def _call(self, method: str, path: str, body: bytes, harmless: int) -> bytes | None:
         async with self._connection.started() as indexer:
