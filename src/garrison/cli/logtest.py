@@ -190,6 +190,8 @@ class LogTestPrompt:
             self._print(
                 "\n**Explanation:\n" + "\n".join(f"\t{line}" if line else "" for line in data["explain"])
             )
+        elif not data["output"].get("decoder") and sys.stderr.isatty():  # scripts get the stock text
+            self._print("(--explain shows how the header was read, and which text the decoders saw)")
         self._last = expected_fields(data["output"])
         if self._wanted is not None:
             is_right = self._last == self._wanted

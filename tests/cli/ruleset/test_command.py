@@ -124,3 +124,22 @@ def test_the_log_test_takes_a_queue(capsys: Output) -> None:
     shown = capsys.readouterr()
     assert json.loads(shown.out)["rule_id"] == "203115"
     assert "line 2: invalid request: 'queue' must be" in shown.err
+
+
+def test_a_rule_that_would_hide_a_brute_force_gets_a_warning(capsys: Output) -> None:
+    assert new(["Nov 25 10:00:00 gate sshd[7]: Invalid user eve from 203.0.113.9"]) == 0
+    assert "rules that count them: 200111" in capsys.readouterr().out
+
+
+def test_members_of_json_get_their_common_names() -> None:
+    assert new(['{"event":"refund","clientIp":"203.0.113.9","userName":"ana"}']) == 0
+    text = Path("shop/rules/shop.xml").read_text()
+    assert '<alias name="srcip">clientIp<' in text and '<alias name="dstuser">userName<' in text
+
+
+def test_the_log_test_says_why_it_cannot_read_a_line(capsys: Output) -> None:
+    lines = [rb'{"log":"\ud800"}', b'{"log":"25/11 gate shop: x"}', b'{"log":"x","queue":"f"}']
+    assert answer_lines(program(), lines) == 1
+    shown = capsys.readouterr()
+    header, event = (json.loads(line)["note"] for line in shown.out.splitlines())
+    assert "line 1: invalid request" in shown.err and "No syslog header" in header and "<Event>" in event

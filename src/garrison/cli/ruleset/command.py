@@ -116,6 +116,9 @@ def _new(options: argparse.Namespace) -> int:
             f"\nWrote {folder / name}\n" + printable(ruleset.get(name, b"").decode(), None, keeps="\n"),
             end="",
         )
+    if proposal.uncounted:
+        counting = ", ".join(map(str, proposal.uncounted))
+        print(f"WARNING: the new rule takes these events away from rules that count them: {counting}")
     print(f"All samples pass. After an edit, run: garrison rules test {folder}\n", flush=True)
     files = {f"etc/{name}": text for name, text in ruleset.items()}
     if rehearse_files(find_home(options.home), files, since=options.since):

@@ -17,7 +17,7 @@ from typing import Any
 from garrison.alerts.json_text import encode_json
 from garrison.alerts.record import Context, log_test_object
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.explain import explain_lines
+from garrison.analysis.explain import explain_lines, header_lines
 from garrison.analysis.modules.dispatch import DECODERS
 from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
@@ -61,6 +61,10 @@ def _request(line: bytes) -> tuple[Any, list[str], str, str]:
     queue = request.get("queue", "1")
     if queue not in QUEUES:
         raise ValueError(f"'queue' must be one of the texts {', '.join(QUEUES)}")
+    try:
+        "".join((location, *logs)).encode("utf-8", "surrogateescape")
+    except UnicodeEncodeError:
+        raise ValueError("'log' or 'location' has half of a surrogate pair") from None
     return request.get("id"), logs, location, queue
 
 
@@ -87,7 +91,16 @@ def answer_all(
         answers.append(_answer(verdict, int(arrival.at)))
         if tracer is not None and verdict is not None:
             answers[-1]["explain"] = explain_lines(verdict, trace)
-    return {**_last(verdict), "answers": answers}
+    note = _note(verdict, queue) if logs else ""
+    return {**_last(verdict), **({"note": note} if note else {}), "answers": answers}
+
+
+def _note(verdict: Verdict | None, queue: str) -> str:
+    """Return why the last log was not decoded; an empty text if it was."""
+    if verdict is None:
+        form = """ Its messages have the form {"Event": "<Event>...</Event>"}.""" if queue == "f" else ""
+        return f"This log and its location give no event on queue {queue}.{form}"
+    return "" if verdict.event.decoder else " ".join(map(str.strip, header_lines(verdict.event)))
 
 
 def _answer(verdict: Verdict | None, at: int) -> dict[str, Any]:

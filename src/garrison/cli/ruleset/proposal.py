@@ -20,6 +20,10 @@ from garrison.ground.errors import GarrisonError
 
 MAX_FIELD_CONDITIONS = 8
 """Conditions of a rule for JSON. Halved: the deciding field may be missing; doubled: more for the author to delete."""
+_USUAL_NAMES = {
+    "srcip": re.compile(rb"(?i)(?:(?:client|remote|source|src)[._]?)?(?:ip|addr|ip_?address)"),
+    "dstuser": re.compile(rb"(?i)user[._]?name|account|login"),
+}
 
 
 class UnusableSamples(GarrisonError):
@@ -28,10 +32,14 @@ class UnusableSamples(GarrisonError):
 
 @dataclass(frozen=True, slots=True)
 class RuleProposal:
-    """The new files by their paths in a ruleset folder, and the cases in the test file."""
+    """The new files by their paths in a ruleset folder, and the cases in the test file.
+
+    `uncounted` has the ids of composite rules that count the samples today, and will miss them.
+    """
 
     files: dict[str, bytes]
     cases: list[RuleCase]
+    uncounted: list[int]
 
 
 def propose(program: Program, lines: list[str], *, name: str, rule_id: int, level: int) -> RuleProposal:
@@ -47,7 +55,8 @@ def propose(program: Program, lines: list[str], *, name: str, rule_id: int, leve
         files[f"decoders/{name}.xml"] = _decoder_text(name, events, template)
         conditions = [f"<decoded_as>{name}</decoded_as>"]
     elif events[0].log.lstrip().startswith(b"{"):
-        conditions, description = _placement(verdicts) + _equal_fields(events), "matching event"
+        conditions = _placement(verdicts) + _equal_fields(events) + _aliases(events)
+        description = "matching event"
     else:
         template = _template(events)
         conditions = [*_placement(verdicts), f'<regex type="pcre2">{template.pattern}</regex>']
@@ -69,7 +78,24 @@ def propose(program: Program, lines: list[str], *, name: str, rule_id: int, leve
         for place, line in enumerate(lines)
     ]
     files[f"tests/{name}.jsonl"] = msgspec.json.Encoder().encode_lines(cases)
-    return RuleProposal(files, cases)
+    return RuleProposal(files, cases, _counting_rules(program, verdicts))
+
+
+def _counting_rules(program: Program, verdicts: list[Verdict]) -> list[int]:
+    answering = {verdict.rule.id for verdict in verdicts if verdict.rule and verdict.is_recorded}
+    windows = {window for rule in program.rules if rule.info.id in answering for window in rule.feeds}
+    return [rule.info.id for rule in program.rules if rule.search and rule.search.window in windows]
+
+
+def _aliases(events: list[Event]) -> list[str]:
+    """Return an `<alias>` for each common name that a JSON member of all events seems to stand for."""
+    found = []
+    for common, usual in _USUAL_NAMES.items():
+        names = [name for name, _ in events[0].dynamic if usual.fullmatch(name)]
+        names = [name for name in names if all(name.lower() in event.by_name for event in events)]
+        if names and common not in events[0].static:
+            found.append(f'<alias name="{common}">{_text(names[0])}</alias>')
+    return found
 
 
 def _text(value: bytes) -> str:
