@@ -7,7 +7,10 @@ from functools import cache
 
 import pytest
 
-from tests.sigma.lab import SigmaLab, rule, windows
+from garrison.analysis.compile import compile_program
+from garrison.analysis.source import Source
+from garrison.sigma.convert import SourceOptions
+from tests.sigma.lab import SigmaLab, converted, rule, set_file, windows
 
 HEAD = "Dec 10 06:55:46 gate "
 AUDIT = "msg=audit(1795600000.123:45):"
@@ -127,3 +130,15 @@ def test_a_field_that_the_format_lacks_is_not_empty() -> None:
 )
 def test_damaged_logs_match_nothing(log: str) -> None:
     assert lab().titles(log) == []
+
+
+@pytest.mark.parametrize("name", ["srcip", "SourceIp", "source.ip"])
+def test_the_address_of_a_syslog_line_has_its_usual_names(name: str) -> None:
+    lab = SigmaLab(rule(f"{{{name}: 203.0.113.9}}", "product: linux, service: sshd"))
+    assert lab.titles("Nov 25 10:00:00 gate sshd[7]: Invalid user eve from 203.0.113.9") == ["found"]
+
+
+@pytest.mark.parametrize(("name", "warnings"), [("shop", 1), ("windows_eventchannel", 0)])
+def test_rules_for_an_unknown_decoder_get_a_warning(name: str, warnings: int) -> None:
+    rules = set_file(converted(rule("{a: b}"), options=SourceOptions(decoder=name)))
+    assert len(compile_program(Source(rules=(rules,))).warnings) == warnings

@@ -13,7 +13,7 @@ from garrison.analysis.program import DecoderForest, Program, Rule
 from garrison.analysis.rules import cdb
 from garrison.analysis.rules.index import index_tree
 from garrison.analysis.rules.tree import TreeBuilder
-from garrison.analysis.sigma.compile import shared_ids
+from garrison.analysis.sigma.compile import missing_decoders, shared_ids
 from garrison.analysis.sigma.exceptions import SigmaExceptions
 from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.analysis.source import Source
@@ -62,6 +62,7 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
         raise RuleError(faults)
     tree.link()
     faults += shared_ids(sigma, {rule.info.id for rule in tree.rules})
+    faults += missing_decoders(sigma, names)
     prefilter = None
     if filters:
         prefilter = _build_prefilter(forest.forest(), tree.rules)

@@ -9,7 +9,7 @@ from garrison.analysis.sigma.conditions import RecordTest, compile_formula
 from garrison.analysis.sigma.index import DemandIndex
 from garrison.analysis.sigma.model import ConvertedRule, CorrelationLogic, Formula, decode_set
 from garrison.analysis.sigma.program import SigmaProgram, SourceRules
-from garrison.analysis.sigma.sources import is_known_source, readers_of
+from garrison.analysis.sigma.sources import DECODER_SOURCE, is_known_source, readers_of
 from garrison.analysis.source import SourceFile, Thresholds
 from garrison.ground.errors import Fault
 
@@ -34,6 +34,15 @@ def shared_ids(program: SigmaProgram, tree_ids: set[int]) -> list[Fault]:
             faults.append(_fault(info, "another rule has the same id, so their alerts look alike"))
         taken.add(info.id)
     return faults
+
+
+def missing_decoders(program: SigmaProgram, names: Container[bytes]) -> list[Fault]:
+    """Return a warning for each name of `--decoder` that no decoder has, at its first rule."""
+    return [
+        _fault(program.rules[found.rules[0][0]], f"it cannot match, the decoder {name[:60]!r} is unknown")
+        for source, found in program.sources.items()
+        if (name := source.removeprefix(DECODER_SOURCE)) != source and name.encode() not in names
+    ]
 
 
 def in_counting_order(

@@ -47,10 +47,17 @@ _ERROR_LOGS = {b"apache-errorlog": "apache", b"nginx-errorlog": "nginx"}
 
 
 def decoded_values(event: Event) -> dict[bytes, bytes]:
-    """Return the log and all fields of the decoders, and `Computer`, `User` and `program_name`."""
+    """Return the log and all fields of the decoders, also under the usual names of Sigma and ECS."""
+    source, target = event.static.get("srcip", b""), event.static.get("dstip", b"")
+    user = event.static.get("dstuser", b"")
     return {
         b"computer": event.hostname,
-        b"user": event.static.get("dstuser", b""),
+        b"user": user,
+        b"user.name": user,
+        b"sourceip": source,
+        b"source.ip": source,
+        b"destinationip": target,
+        b"destination.ip": target,
         b"programname": event.program_name or b"",
         **{field_key(name): value for name, value in event.by_name.items()},
         **{field_key(name.encode()): value for name, value in event.static.items()},
