@@ -59,6 +59,13 @@
   <order>process, pid</order>
 </decoder>
 
+<decoder name="our-kernel-wireguard">
+  <parent>kernel</parent>
+  <prematch type="pcre2">wireguard: \S+ Invalid </prematch>
+  <regex type="pcre2"> from \[?([0-9a-fA-F.:]+)\]?:(\d+)</regex>
+  <order>srcip, srcport</order>
+</decoder>
+
 <decoder name="our-kernel-oom">
   <parent>kernel</parent>
   <prematch type="pcre2">[Oo]ut of memory: Kill(?:ed)? process </prematch>

@@ -17,7 +17,7 @@
 
 <decoder name="our-node-log-fields">
   <parent>node-log</parent>
-  <regex type="pcre2">^\S+ \S+ (?:wazuh-\w+: )?[A-Z]+: (?:\[[^\]]{0,64}\] ){0,2}(?:\(1408\): Invalid ID \S{1,16} for the source ip: '|\(1213\): Message from '|Invalid password provided by |Enrollment request of )([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
+  <regex type="pcre2">^\S+ \S+ (?:wazuh-\w+: )?[A-Z]+: (?:\[[^\]]{0,64}\] ){0,2}(?:\(1408\): Invalid ID \S{1,16} for the source ip: '|\(1213\): Message from '|Invalid password provided by |Enrollment request of |\(1404\): [^']{1,120}'\d{1,16}' at '|Agent key generated for '[\w.-]{1,128}' \(requested by (?!any)|TLS handshake refused: [a-z ]{1,64}\((?:\[|(?=[\d.]+:)))(\d+(?:\.\d+){3}|[0-9a-fA-F.:]*[0-9a-fA-F])</regex>
   <order>srcip</order>
 </decoder>
 

@@ -172,6 +172,7 @@
   <rule id="201546" level="7">
     <if_sid>201540</if_sid>
     <regex type="pcre2">^\S+ \S+ (?:wazuh-\w+: )?[A-Z]+: (?:\[[^\]]{0,64}\] ){0,2}\(140[46]\): </regex>
+    <throttle timeframe="3600">srcip</throttle>
     <description>Node: a message was sealed with a wrong key or broken on its way.</description>
     <mitre>
       <id>T1078</id>
@@ -231,6 +232,7 @@
   <rule id="201553" level="8">
     <if_sid>201540</if_sid>
     <regex type="pcre2">^\S+ \S+ (?:wazuh-\w+: )?[A-Z]+: (?:\[[^\]]{0,64}\] ){0,2}TLS handshake refused: </regex>
+    <throttle timeframe="3600">srcip</throttle>
     <description>Node: a peer without the right cluster key connected to the engine.</description>
     <mitre>
       <id>T1210</id>

@@ -119,7 +119,7 @@
   <rule id="202551" level="5">
     <if_sid>202550</if_sid>
     <regex type="pcre2">: Invalid (?:handshake initiation|MAC of handshake|handshake response)|Packet has unallowed src IP</regex>
-    <throttle timeframe="3600" />
+    <throttle timeframe="3600">srcip?</throttle>
     <description>WireGuard: a peer with an unknown key connected.</description>
     <mitre>
       <id>T1133</id>
