@@ -278,7 +278,10 @@ class EngineBucket:
         delivered = set(known)
         while await self._connection.wait_session(stop):
             try:
-                session = await self.ready()
+                made = await first_of(self.ready(), stop.wait())  # `ready` waits long without a majority
+                if stop.is_set():
+                    return
+                session = made.result()
                 if begins is not None and not await begins():
                     return
                 present = await self._keys(session) if after else set()
