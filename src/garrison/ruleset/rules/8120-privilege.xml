@@ -337,6 +337,7 @@
   <rule id="200352" level="5">
     <if_sid>200350</if_sid>
     <match>^failed auth for </match>
+    <throttle timeframe="3600" series="login">srcip|srcuser|dstuser</throttle>
     <description>doas: $(srcuser) gave a wrong password.</description>
     <mitre><id>T1110.001</id></mitre>
     <group>authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
