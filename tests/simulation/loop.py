@@ -193,7 +193,7 @@ class SimLoop(asyncio.AbstractEventLoop):
         """Close the remaining tasks on this loop, so that one world cannot affect the next."""
         self._is_over = True
         for task in self._tasks:
-            if not task.done():
+            for _ in range(0 if task.done() else 5):  # each `finally` that waits survives one `close`
                 with contextlib.suppress(BaseException):
                     task.get_coro().close()  # type: ignore[union-attr]
         self._tasks.clear()
