@@ -62,7 +62,7 @@
 <decoder name="our-kernel-wireguard">
   <parent>kernel</parent>
   <prematch type="pcre2">wireguard: \S+ Invalid </prematch>
-  <regex type="pcre2"> from \[?([0-9a-fA-F.:]+)\]?:(\d+)</regex>
+  <regex type="pcre2"> from \[?(?:::ffff:)?([0-9a-fA-F.:]+)\]?:(\d+)</regex>
   <order>srcip, srcport</order>
 </decoder>
 
