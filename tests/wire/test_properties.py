@@ -203,3 +203,9 @@ def test_any_address_is_read_or_refused(text: str) -> None:
     except PeerError:
         return
     assert address.parse_registered(normal) == normal
+
+
+def test_a_single_byte_names_no_agent() -> None:
+    assert event_line.agent_in(b"[") == event_line.agent_in(b"x") == ""
+    with pytest.raises(agent_message.OpenFailure):
+        agent_message.classify(b"!")

@@ -338,7 +338,7 @@ def captures_of(subject: bytes, marks: list[int]) -> tuple[bytes, ...]:
     for first in range(0, len(marks) - 1, 2):
         if marks[first] < 0 or marks[first + 1] < 0:
             break
-        found.append(subject[marks[first] : marks[first + 1]])
+        found.append(subject[marks[first] : max(marks[first], marks[first + 1])])
     return tuple(found)
 
 

@@ -113,8 +113,8 @@ def classify(envelope: bytes) -> ClearPing | ById | ByAddress:
     """The kind of an envelope, from its first bytes. Raises `OpenFailure` 1403 for an id without an end."""
     if envelope[:1] == b"!":
         end = envelope.find(b"!", 1, _MAX_ID_DIGITS + 2)
-        digits = envelope[1:end]
-        if end < 0 or not digits.isdigit():
+        digits = envelope[1 : max(1, end)]
+        if not digits.isdigit():
             raise OpenFailure(1403, "id prefix has no end")
         return ById(digits.decode("ascii"), envelope[end + 1 :])
     if envelope[:5] == b"#ping":

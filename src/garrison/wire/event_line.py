@@ -74,7 +74,7 @@ def internal_location(agent_id: str, name: str, ip: str, location: bytes) -> byt
 
 def agent_in(location: bytes) -> str:
     """The agent's id in an internal location; empty for other senders."""
-    identity = location[1 : location.find(b"] (")]
+    identity = location[: location.find(b"] (")][1:]
     return identity.decode() if location[:1] == b"[" and identity.isdigit() else ""
 
 

@@ -287,3 +287,18 @@ def test_a_run_that_gives_its_byte_away_leaves_the_texts_before_the_last_items_s
     source: bytes, text: bytes
 ) -> None:
     assert RegexPattern(source).required() == frozenset({text} - {b""})
+
+
+def test_an_anchored_search_of_a_long_text_obeys_the_work_limit(
+    work_limit: WorkLimit, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    pattern, subject = RegexPattern(rb"^user (\w+)"), b"user " + b"a" * LONG
+    assert pattern.extract(subject) is not None
+    monkeypatch.setattr(work_limit, "max_s", -1.0)
+    work_limit.begin()
+    work_limit.is_spent()  # starts the processor time
+    assert pattern.extract(subject) is None and work_limit.cuts == 1
+
+
+def test_a_capture_that_ends_before_its_start_is_empty() -> None:
+    assert osregex.captures_of(b"abc", [2, 1, 0, 1]) == (b"", b"a")

@@ -222,8 +222,7 @@ class SearchPlan:
     """The search for one alternative: `attempt` starts where `begin` matches. Open cases go to the walk.
 
     A subject without `literal` cannot match. The prefilter cannot replace this check, because it works on the whole log
-    and
-    on all alternatives together.
+    and on all alternatives together. An anchored alternative also needs `prefix` at the start of the subject.
     """
 
     __slots__ = (
@@ -265,12 +264,16 @@ class SearchPlan:
 
     def start_in(self, low: bytes) -> int:
         """Return a position before which no match begins; -1 if there is no match."""
+        is_limited = self.is_exact and len(low) > work_limit.LONG_BYTES
         if self.prefix:
-            return 0 if low.startswith(self.prefix) else -1
+            if not low.startswith(self.prefix):
+                return -1
+            if not is_limited:
+                return 0
         place = low.find(self.literal)  # half the time of `in`, which first tries to read a number
         if place < 0:
             return -1
-        if self.is_exact and len(low) > work_limit.LONG_BYTES:
+        if is_limited:
             return self.first_place(low)
         return place if self._is_literal_first else 0
 
