@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.alerts.json_text import encode_foreign, encode_json
+from garrison.alerts.json_text import MAX_CHECKED_BYTES, encode_foreign, encode_json, escaped
 
 SAMPLES: list[tuple[Any, bytes]] = [
     ({"a": "x/y", "b": 1}, b'{"a":"x/y","b":1}'),
@@ -71,3 +71,10 @@ def test_round_trip_of_bytes(raw: bytes) -> None:
         json.loads(line.decode("utf-8", "surrogateescape"))["full_log"].encode("utf-8", "surrogateescape")
         == raw
     )
+
+
+@pytest.mark.parametrize("before", [b"", b"\xc3", b"x" * MAX_CHECKED_BYTES], ids=["alone", "UTF-8", "long"])
+def test_each_byte_is_escaped_as_the_slow_encoder_does(before: bytes) -> None:
+    for byte in range(256):
+        text = before + bytes([byte])
+        assert b'"' + escaped(text) + b'"' == encode_foreign(text)

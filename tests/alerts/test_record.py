@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 import time
 
 import pytest
@@ -227,3 +228,14 @@ def test_a_deep_name_costs_no_stack() -> None:
     nested.add(".".join("a" * 5_000), "x")
     nested.add("a", "y")
     assert list(nested.members) == ["a"]
+
+
+def test_numbers_in_nested_arrays_are_written_as_the_reference_does() -> None:
+    fields = [(b"a", b'[{"b":[2.0]}]'), (b"c", b"[[18446744073709551617]]")]
+    assert '"a":[{"b":[2]}],"c":[[18446744073709551617]]' in made(event(dynamic=fields))
+
+
+@pytest.mark.skipif(sys.version_info >= (3, 12), reason="the standard parser reads deeper arrays")
+def test_an_array_that_no_reader_could_parse_stays_text() -> None:
+    deep = "[" * 1024 + "]" * 1024
+    assert f'"a":"{deep}"' in made(event(dynamic=[(b"a", deep.encode())]))

@@ -166,3 +166,11 @@ def test_a_log_of_several_lines_is_written_as_such() -> None:
     assert alert_text(made, "5.0", WHEN).split(b"\n", 3)[3] == (
         text + b'\nwin.system.message: "An account\r\n\r\nSubject:"\n\n'
     )
+
+
+@pytest.mark.parametrize("before", [b"", b"\n", b"\xe2", b"\xe2\x80 "])
+def test_a_single_control_character_is_escaped_in_logs_names_and_values(before: bytes) -> None:
+    for char in "\x00\r\x1b\x1f\x7f\x85\u2028\u202e":
+        text = before + char.encode() + b"x"
+        subject = event(full_log=text, dynamic=[(text, b"plain"), (b"plain", text)])
+        assert char.encode() not in alert_text(verdict(subject), "1.0", WHEN)

@@ -456,3 +456,22 @@ def test_disabled_outputs_are_logged(tmp_path: Path, caplog: pytest.LogCaptureFi
 
     play(tmp_path, story, SinkPlan(alerts_json=False, alerts_text=False))
     assert "no alerts are written" in caplog.text
+
+
+def test_ids_do_not_depend_on_the_size_of_a_batch(tmp_path: Path) -> None:
+    pairs = [(verdict(is_alert=is_alert), b"") for is_alert in (True, False, True, True)]
+    quiet_lines = []
+
+    async def singly(stage: Stage) -> None:
+        for subject, _ in pairs:
+            stage.write(subject)
+
+    async def together(stage: Stage) -> None:
+        stage.sink.write(pairs)
+        quiet_lines.append(json.loads(stage.sink.line_of(pairs[1][0])))
+
+    plan = SinkPlan(archives_json=True)
+    first, second = play(tmp_path / "singly", singly, plan), play(tmp_path / "together", together, plan)
+    for name in ("alerts/alerts.json", "archives/archives.json"):
+        assert first.lines(name) == second.lines(name)
+    assert quiet_lines == [first.lines("archives/archives.json")[1]]

@@ -82,3 +82,8 @@ def test_the_tree_still_sees_brute_force(tmp_path: Path) -> None:
     assert any(alert["rule"]["level"] >= 10 for alert in before)
     assert [alert for alert in after if "sigma" not in alert["rule"]] == before
     assert len(after) == len(before) + 12
+
+
+def test_each_event_of_a_batch_orders_its_own_responses(tmp_path: Path) -> None:
+    assert play(tmp_path / "tree", SigmaLab(), 2)[1] == ["any0"] * 2
+    assert play(tmp_path / "pairs", SigmaLab(*RULES), 2)[1] == ["any0", "mild0"] * 2

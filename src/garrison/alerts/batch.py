@@ -37,8 +37,13 @@ class RecordBatch:
         self._archives_text = self.records.get(ARCHIVES_TEXT)
         self._is_archiving = plan.archives_json or plan.archives_text
         self._firewall = self.records.get(FIREWALL_TEXT)
-        self.offset = 0
-        """The position of the next alert in alerts.log, or in alerts.json without that file. It is part of the id."""
+        self._offset = 0
+        self._offsets_without_alert: dict[Verdict, int] = {}
+
+    def begin(self, offset: int) -> None:
+        """Begin a batch at this position in alerts.log, or in alerts.json without that file. It is part of the ids."""
+        self._offset = offset
+        self._offsets_without_alert.clear()
 
     def add(self, verdict: Verdict, event_id: bytes) -> bytes | None:
         """Add the records of one verdict; return the line for alerts.json if there is an alert."""
@@ -48,20 +53,22 @@ class RecordBatch:
                 self._firewall.append(line)
         if self._is_archiving and is_archived(event) and not verdict.is_sigma:
             if self._archives_json is not None:
-                self._archives_json.append(self._lines.archive(verdict, self._next_id(verdict)))
+                self._archives_json.append(self._lines.archive(verdict, _alert_id(verdict, self._offset)))
             if self._archives_text is not None:
                 self._archives_text.append(archive_text(event, self._stamp(event.at)))
-        return self._add_alert(verdict, event_id) if verdict.is_alert and verdict.level > 0 else None
+        if verdict.is_alert and verdict.level > 0:
+            return self._add_alert(verdict, event_id)
+        if verdict.is_recorded:  # an active response may ask for its line
+            self._offsets_without_alert[verdict] = self._offset
+        return None
 
     def line_of(self, verdict: Verdict) -> bytes:
-        """Return the line that `verdict` would have in alerts.json, without adding it."""
-        return self._lines.alert(verdict, self._next_id(verdict))
-
-    def _next_id(self, verdict: Verdict) -> str:
-        return f"{int(verdict.event.at)}.{self.offset}"
+        """Return the line that `verdict` would have in alerts.json, with the id that it has in the archive."""
+        offset = self._offsets_without_alert.get(verdict, self._offset)
+        return self._lines.alert(verdict, _alert_id(verdict, offset))
 
     def _add_alert(self, verdict: Verdict, event_id: bytes) -> bytes:
-        alert_id = self._next_id(verdict)
+        alert_id = _alert_id(verdict, self._offset)
         alert = self._lines.alert(verdict, alert_id)
         if event_id:
             alert = b'%b,"event_id":"%b"}\n' % (alert[:-2], event_id)
@@ -73,7 +80,7 @@ class RecordBatch:
         if self._alerts_text is not None:
             counted = self._text(verdict, alert_id)
             self._alerts_text.append(counted)
-        self.offset += len(counted)
+        self._offset += len(counted)
         return alert
 
     def _text(self, verdict: Verdict, alert_id: str) -> bytes:
@@ -87,3 +94,7 @@ class RecordBatch:
             self._second = int(at)
             self._when = stamp(self._second, self._zone)
         return self._when
+
+
+def _alert_id(verdict: Verdict, offset: int) -> str:
+    return f"{int(verdict.event.at)}.{offset}"

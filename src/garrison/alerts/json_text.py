@@ -27,7 +27,7 @@ _SHORT: Final = {
 
 
 def table_keeping(kept: bytes) -> bytes:
-    """Return a table for `translate` that changes every other byte. No search for such bytes is as fast."""
+    """Return a table for `translate` that changes all bytes outside `kept`. No search for such bytes is as fast."""
     return bytes([byte if byte in kept else byte ^ 1 for byte in range(256)])
 
 

@@ -91,7 +91,7 @@ class AlertLines:
     def _line(
         self, verdict: Verdict, alert_id: str, rule_info: RuleInfo | None, *, shows_log: bool
     ) -> bytes | None:
-        """Return None for events that `record` must encode; raises `UnicodeError` or `TypeError` for invalid UTF-8."""
+        """Return None for events that `record` must encode. Some names and arrays raise `UnicodeError` or `TypeError`."""
         event = verdict.event
         if event.extra is not None or (event.agent_id == LOCAL_AGENT and event.location.startswith(b"(")):
             return None

@@ -72,6 +72,8 @@ MAX_CACHED_BYTES: Final = 128
 """Longer field names are not cached. Half splits more names each time; twice lets the cache take more memory."""
 _MAX_WHOLE = 1e15
 """cJSON prints 15 digits, so larger numbers keep their exponent."""
+_MAX_QUICK_DEPTH: Final = 32
+"""Deeper arrays go to the standard parser. Half parses more arrays two times; twice gains nothing for real logs."""
 _COMPLIANCE_PREFIX = b"sca.check.compliance."
 _COMPLIANCE_MARK = re.compile(rb"\{([A-Za-z0-9_]*): ([A-Za-z0-9_., ]*)\}")
 _AGENT_PLACE = re.compile(r"^\([^)]*\) (?P<ip>[^>]*?)->")
@@ -311,11 +313,11 @@ def json_array(text: str) -> list[Any] | None:
     if not text.rstrip(" \t\r\n").endswith("]"):
         return None
     try:
-        # orjson reads numbers differently from the reference, so its result is used only without fractions.
+        # orjson reads fractions differently from the reference, and accepts a depth that makes the alert unreadable.
         quick = orjson.loads(text)
     except ValueError:
         quick = None
-    if type(quick) is list and not _has_float(quick):
+    if type(quick) is list and _is_shallow_without_floats(quick):
         return quick
     try:
         found = json.loads(text, strict=False, parse_float=_number, parse_constant=_refuse)
@@ -324,15 +326,19 @@ def json_array(text: str) -> list[Any] | None:
     return found if isinstance(found, list) else None
 
 
-def _has_float(values: list[Any]) -> bool:
-    waiting = values.copy()
-    for value in waiting:  # the list grows while it is read
-        if isinstance(value, dict):
-            waiting.extend(value.values())
-        elif isinstance(value, list):
-            waiting.extend(value)
-        elif isinstance(value, float):
+def _is_shallow_without_floats(values: list[Any]) -> bool:
+    for _ in range(_MAX_QUICK_DEPTH):
+        below: list[Any] = []
+        for value in values:
+            if isinstance(value, dict):
+                below.extend(value.values())
+            elif isinstance(value, list):
+                below.extend(value)
+            elif isinstance(value, float):
+                return False
+        if not below:
             return True
+        values = below
     return False
 
 

@@ -60,7 +60,7 @@ class AlertSink(OutputBuffers):
         if self._clock.monotonic() >= self._rotation_due_s:
             self._rotate(self._clock.now())
         batch = self._batch
-        batch.offset = self._offset_store.offset if self._offset_store else 0
+        batch.begin(self._offset_store.offset if self._offset_store else 0)
         try:
             return list(starmap(batch.add, verdicts))
         finally:
@@ -77,5 +77,5 @@ class AlertSink(OutputBuffers):
             self._has_work.set()
 
     def line_of(self, verdict: Verdict) -> bytes:
-        """Return the line that `verdict` would have in alerts.json, without writing it."""
+        """Return the line that a verdict of the last `write` would have in alerts.json, without writing it."""
         return self._batch.line_of(verdict)

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Protocol
 
-import msgspec
 from msgspec import Meta, Struct
 
 from garrison.channel.journal_store import EventJournal
@@ -19,7 +18,7 @@ from garrison.wire.counters import Counters
 from garrison.wire.keepalive import Keepalive
 
 
-class AgentEvent(msgspec.Struct, frozen=True, gc=False):
+class AgentEvent(Struct, frozen=True, gc=False):
     """One event of an agent. `location` is unescaped, `received_at` seconds since 1970.
 
     It is a struct because one is made for every event, and the constructor of a dataclass runs Python code.

@@ -352,3 +352,12 @@ SAID = "Alert Level: 3; Rule: 5502 - Login session closed.; Location: gate->/var
 def test_forwarded_alerts(log: str, wanted: ForwardedAlert | None) -> None:
     event = decoded(ALERT, log)
     assert (event.category, event.forwarded) == (FORWARDED, wanted)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [rb'{"a":"\":"}', b'{"a":1,"a":1}', rb'["a\u0000b"]', b"[-0]", b"[" * 300 + b"]" * 300],
+    ids=range(5),
+)
+def test_the_quick_reader_loses_nothing_of_compact_json(text: bytes) -> None:
+    assert cjson.print_compact(cjson.parse_quickly(text)) == cjson.print_compact(cjson.parse(text))

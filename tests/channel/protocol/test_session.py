@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import re
+import zlib
 from typing import Any
 
 import pytest
@@ -331,6 +332,15 @@ def test_messages_that_inflate_end_a_step_early() -> None:
     nothing = b"".join(wire(b"1:" + b"x" * 65_000) for _ in range(20))
     session, wire = live()
     assert session.receive(nothing, 0, 0) == [MoreWaiting()], "other messages cost as much as events"
+
+
+def test_padding_counts_as_work() -> None:
+    session, _ = live()
+    plain = zlib.compress(agent_message.encode_block(b"1:a:x", Counters(0, 2), 1)).rjust(63_999, b"!")
+    frame = encode_frame(b"!001!#AES:" + agent_message.derive(WEB.entry).encrypt_aes(plain + b"\x01"))
+    assert session.receive(frame * 6, 0, 0)[-1] == MoreWaiting()
+    session.go_on(0, 0)
+    assert (session.step_messages, session.step_bytes) == (1, 64_005)
 
 
 def test_what_came_before_a_lying_header_still_counts() -> None:

@@ -70,7 +70,8 @@ def fault_position(text: bytes) -> int:
 def parse_quickly(text: bytes) -> Any:
     """Return the same value by orjson if possible, with plain dicts for objects.
 
-    orjson loses members with equal names; a count of the names detects this. Such texts go to the tolerant parser.
+    orjson loses members with equal names; a round trip or a count of the names detects this. Such texts go to the
+    tolerant parser.
     """
     try:
         value = orjson.loads(text)

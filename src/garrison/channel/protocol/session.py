@@ -95,7 +95,7 @@ class ChannelSession:
     _queued_bytes: int = field(default=0, init=False)
     step_messages: int = field(default=0, init=False)
     step_bytes: int = field(default=0, init=False)
-    """The work of the last step: its messages, and their size after decompression."""
+    """The work of the last step: its messages, and the larger of their sizes before and after decompression."""
     _waiting: _Waiting = field(default=_Waiting.NOTHING, init=False)
     _held: tuple[bytes, OpenedMessage | None] | None = field(default=None, init=False)
     """The message that is processed after the driver's answer."""
@@ -332,7 +332,7 @@ class ChannelSession:
         if self._rules.verify_counters and verdict is not CounterVerdict.ACCEPT:
             lines = refusals.old_counters(agent, self._source, opened, self.counters, verdict)
             return self._end(*lines, is_undecrypted=True)
-        self.step_bytes += len(opened.message)
+        self.step_bytes += max(len(sealed), len(opened.message))
         self.counters = opened.counters
         self.agent = agent
         self.method = opened.method
