@@ -237,6 +237,7 @@ def test_no_pattern_stalls(pattern: Pattern) -> None:
 
 
 def test_a_walk_that_goes_back_too_often_is_given_up_and_counted(work_limit: WorkLimit) -> None:
+    work_limit.end()  # only the bound on bytes may stop these walks, also on a slow machine
     pattern = RegexPattern(rb"a\w+ \d()\d")  # nothing stands in for parentheses side by side
     subject = b"a" * 2_000 + b" x"
     with pytest.raises(SearchGivenUp):
