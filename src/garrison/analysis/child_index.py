@@ -38,8 +38,7 @@ class FieldTable:
     """The conditions of children on one field: exact values, and patterns with cached answers.
 
     Most fields repeat (programs, hosts, process images). If a field's values do not repeat, the cache is given up and
-    all
-    children with a pattern on the field are tried.
+    all children with a pattern on the field are tried.
     """
 
     __slots__ = ("_by_value", "_hits", "_known", "_misses", "_patterns", "_some")

@@ -81,8 +81,7 @@ class Event:
 
     `location` lacks the `[001] ` of agents. `hostname` comes from the log's header, from the agent's name, or from this
     machine (up to the first dot). `static` holds the STATIC_FIELDS that exist, including empty ones. `dynamic` holds
-    all
-    other fields in the order of extraction. `by_name` maps names in lower case to values; the first of equal names
+    all other fields in the order of extraction. `by_name` maps names in lower case to values; the first of equal names
     counts.
     """
 
@@ -217,8 +216,7 @@ class RuleInfo:
     """A rule, as outputs see it. `groups` is the raw comma list, `sshd,pci_dss_10.2.4,`.
 
     `frequency` is the number in the text of a composite rule, else None. `is_logged` and `is_mailed` already combine
-    the
-    level thresholds with the rule's options.
+    the level thresholds with the rule's options.
     """
 
     id: int

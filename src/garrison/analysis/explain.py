@@ -233,8 +233,8 @@ def _reason_values(refusal: RuleRefusal) -> dict[str, Any]:
     """Return the reason as `code` with its values.
 
     Codes: count, first_seen, unchanged, list; and for options that compare a text: log (the log differs), absent (the
-    field
-    is missing), value (the field `has` another value). `negated`: the option demands that the text does not occur.
+    field is missing), value (the field `has` another value). `negated`: the option demands that the text does not
+    occur.
     """
     code = _CODES.get(refusal.option)
     if code is None:

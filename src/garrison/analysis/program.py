@@ -31,9 +31,8 @@ class RuleCondition:
     """One stateless condition of a rule. The analysis needs only `test`; the other fields serve traces and the index.
 
     `option` is the element's name (`match`, `field`, `srcip`, `time` ...) and `text` its content. `subject` is the
-    value
-    that `pattern` reads: `log`, a name that `conditions.value_of` knows, or a dynamic field's name in lower case as
-    bytes.
+    value that `pattern` reads: `log`, a name that `conditions.value_of` knows, or a dynamic field's name in lower case
+    as bytes.
     It is None without a pattern.
     """
 
@@ -116,8 +115,7 @@ class Search:
     """The search of a composite rule among earlier events.
 
     `window` is the number of the event list that it reads; None stands for the list of all events. The rule matches
-    when
-    it finds more than `needed` earlier events. `needed` is the rule's `frequency` less two.
+    when it finds more than `needed` earlier events. `needed` is the rule's `frequency` less two.
     """
 
     window: int | None
@@ -134,8 +132,7 @@ class Rule:
     `tests` belong to the stateless `conditions`. The stateful checks follow in this order: `keeps_difference`
     (check_diff), `asks_first_seen` (if_fts), `lookups` (lists) and `search`. `feeds` lists the windows that record an
     event which this rule matched; a window may occur several times. Rules of two programs have an equal `definition`
-    only
-    if their texts are equal.
+    only if their texts are equal.
     """
 
     number: int
@@ -163,8 +160,7 @@ class RuleNode:
     """One position of a rule in the tree; a rule may have several. Children are in the order of trial.
 
     `child_indexes` maps the name of the event's decoder to an index of the children; None stands for any other decoder.
-    It
-    is empty if there are few children.
+    It is empty if there are few children.
     """
 
     rule: Rule

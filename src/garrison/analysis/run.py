@@ -85,8 +85,7 @@ class Analyzer:
         """Run the first half of `analyze`: header and decoders.
 
         Decode many events first and apply the rules afterwards in the same order: this is faster because each half
-        keeps its
-        data in the processor's caches.
+        keeps its data in the processor's caches.
         """
         WORK_LIMIT.begin()
         decoded = self._decode(arrival)
@@ -329,8 +328,7 @@ def _has_correct_header(event: Event, node: DecoderNode | None) -> bool:
     """Return True if `predecode` read one of the two usual syslog headers correctly.
 
     Two kinds of messages only seem to have a program name. `relay 2026-12-18T15:02:53Z host su: ...` shows the hour of
-    a
-    second timestamp, and `host CEF:0|...` shows the name of its format, which a decoder may match.
+    a second timestamp, and `host CEF:0|...` shows the name of its format, which a decoder may match.
     """
     program = event.program_name
     if program is None or event.timestamp is None:
@@ -346,8 +344,7 @@ def decoding_order(arrivals: Sequence[Arrival]) -> list[int]:
     """Return the positions of the arrivals in the best order for decoding: logs of the same program follow each other.
 
     This is about a sixth faster than the order of arrival from a thousand agents. Decoders of logs keep no state, so
-    the
-    order is free. Events of modules stay in order, because modules do keep state.
+    the order is free. Events of modules stay in order, because modules do keep state.
     """
     kinds = [b"" if each.queue in MODULES else program_key(each.message) for each in arrivals]
     return sorted(range(len(kinds)), key=kinds.__getitem__)

@@ -4,8 +4,7 @@ r"""Parser for the XML dialect of ruleset files, and their variables. Pure: byte
     <group name="sshd,"> <!-- text around comments joins --> <rule id="1"> <match>a\<b $PORT</match> </rule> </group>
 
 A file may have several root elements. There are no entities, text is not trimmed, `\<` stays two bytes, and comments
-run
-from `<!` to `-->` or `!>`. An element with children keeps only the text after its last child.
+run from `<!` to `-->` or `!>`. An element with children keeps only the text after its last child.
 Source: spec/analysis.md 3; spec/analysis-2-rules.md 1.4.
 """
 

@@ -171,8 +171,8 @@ def walk(alternative: OsRegexAlternative, low: bytes, *, captures: bool) -> tupl
     """Return (last, marks) if `alternative` matches `low`, a subject in lower case.
 
     `marks` holds the position of each passed parenthesis, -1 for the others. `captures` tells whether the caller needs
-    them;
-    this changes the result at the very end of the subject. Raises `SearchGivenUp` if the walk has to go back too often.
+    them; this changes the result at the very end of the subject. Raises `SearchGivenUp` if the walk has to go back too
+    often.
     """
     again = 0
     items = alternative.items

@@ -40,8 +40,7 @@ class Header:
     """The parts of a header, None for missing ones, and the log after it.
 
     `follows_byte` is True if the byte right before the log belongs to the header and was not cut off, unlike the colon
-    of
-    `prog:log`. It decides the position after an empty match (spec/analysis-1-decoding.md 3.6).
+    of `prog:log`. It decides the position after an empty match (spec/analysis-1-decoding.md 3.6).
     """
 
     log: bytes

@@ -3,8 +3,7 @@
     {"type":"check","id":17,"policy":"CIS","policy_id":"cis","check":{"id":28500,"title":"...","result":"failed",...}}
 
 A check gets fields, and can match a rule, only if its result differs from the agent's previous one. After the first
-scan
-an agent sends all checks only on request; see `assessment_results`. Pure, except for the given memory.
+scan an agent sends all checks only on request; see `assessment_results`. Pure, except for the given memory.
 Source: spec/analysis.md 18.4; spec/analysis-3-outputs.md 7.4.
 """
 

@@ -5,8 +5,7 @@ r"""Finds texts that every match of a PCRE2 pattern contains. Pure.
     required_literals(rb"\d+")                             ->  empty: nothing is known
 
 The parser knows a part of the language. It treats unknown parts as "anything". If an unknown part could change the
-rest,
-the result is empty. All texts are in lower case, because letter case is ignored.
+rest, the result is empty. All texts are in lower case, because letter case is ignored.
 """
 
 from __future__ import annotations

@@ -3,9 +3,8 @@ r"""PCRE2 searches over bytes with little overhead. Pure.
     Matcher(rb"user=(\w+)( \d+)?").search(b"user=ana")   ->  Match(end=8, groups=[b"ana", None])
 
 The Python layer of the `pcre2` package costs more than most matches. This module calls the functions of its inner
-module
-`_cy` in the same way as that layer (version 0.7, which is pinned). A test compares both. If `_cy` differs, the normal
-layer is used.
+module `_cy` in the same way as that layer (version 0.7, which is pinned). A test compares both. If `_cy` differs, the
+normal layer is used.
 """
 
 from __future__ import annotations

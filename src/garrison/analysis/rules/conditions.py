@@ -179,8 +179,7 @@ def read_time(text: str) -> Test:
     """Return the test for `hh[:mm][am|pm] - hh[:mm][am|pm]` in local time, with whole minutes and both ends included.
 
     A leading `!` negates it. A range over midnight means "not between the end and the begin": both ends are excluded,
-    and a
-    `!` has no effect. Minutes above 59 are accepted. Raises `BadCondition`.
+    and a `!` has no effect. Minutes above 59 are accepted. Raises `BadCondition`.
     """
     text = text.lstrip(" ")
     negated = text.startswith("!")
