@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import sys
 import time
 
 import pytest
@@ -235,7 +234,7 @@ def test_numbers_in_nested_arrays_are_written_as_the_reference_does() -> None:
     assert '"a":[{"b":[2]}],"c":[[18446744073709551617]]' in made(event(dynamic=fields))
 
 
-@pytest.mark.skipif(sys.version_info >= (3, 12), reason="the standard parser reads deeper arrays")
-def test_an_array_that_no_reader_could_parse_stays_text() -> None:
-    deep = "[" * 1024 + "]" * 1024
+@pytest.mark.parametrize("levels", [901, 1024])
+def test_a_very_deep_array_stays_text(levels: int) -> None:
+    deep = "[" * levels + "1" + "]" * levels
     assert f'"a":"{deep}"' in made(event(dynamic=[(b"a", deep.encode())]))

@@ -72,8 +72,8 @@ MAX_CACHED_BYTES: Final = 128
 """Longer field names are not cached. Half splits more names each time; twice lets the cache take more memory."""
 _MAX_WHOLE = 1e15
 """cJSON prints 15 digits, so larger numbers keep their exponent."""
-_MAX_QUICK_DEPTH: Final = 32
-"""Deeper arrays go to the standard parser. Half parses more arrays two times; twice gains nothing for real logs."""
+_MAX_ARRAY_DEPTH: Final = 900
+"""Deeper arrays stay text. Half differs from the reference sooner; twice gives alerts that JSON parsers refuse."""
 _COMPLIANCE_PREFIX = b"sca.check.compliance."
 _COMPLIANCE_MARK = re.compile(rb"\{([A-Za-z0-9_]*): ([A-Za-z0-9_., ]*)\}")
 _AGENT_PLACE = re.compile(r"^\([^)]*\) (?P<ip>[^>]*?)->")
@@ -313,28 +313,28 @@ def json_array(text: str) -> list[Any] | None:
     if not text.rstrip(" \t\r\n").endswith("]"):
         return None
     try:
-        # orjson reads fractions differently from the reference, and accepts a depth that makes the alert unreadable.
+        # orjson reads fractions differently from the reference.
         quick = orjson.loads(text)
     except ValueError:
         quick = None
-    if type(quick) is list and _is_shallow_without_floats(quick):
+    if type(quick) is list and _is_usable(quick, allows_floats=False):
         return quick
     try:
         found = json.loads(text, strict=False, parse_float=_number, parse_constant=_refuse)
     except (ValueError, RecursionError):
         return None
-    return found if isinstance(found, list) else None
+    return found if isinstance(found, list) and _is_usable(found, allows_floats=True) else None
 
 
-def _is_shallow_without_floats(values: list[Any]) -> bool:
-    for _ in range(_MAX_QUICK_DEPTH):
+def _is_usable(values: list[Any], *, allows_floats: bool) -> bool:
+    for _ in range(_MAX_ARRAY_DEPTH):
         below: list[Any] = []
         for value in values:
             if isinstance(value, dict):
                 below.extend(value.values())
             elif isinstance(value, list):
                 below.extend(value)
-            elif isinstance(value, float):
+            elif isinstance(value, float) and not allows_floats:
                 return False
         if not below:
             return True

@@ -268,7 +268,7 @@ class SearchPlan:
         if self.prefix:
             if not low.startswith(self.prefix):
                 return -1
-            if not is_limited:
+            if not (is_limited and WORK_LIMIT.is_spent()):
                 return 0
         place = low.find(self.literal)  # half the time of `in`, which first tries to read a number
         if place < 0:
