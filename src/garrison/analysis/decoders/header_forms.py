@@ -15,7 +15,6 @@
     <34>Dec 29 10:00:01 host prog: text                               a priority that no receiver removed
     2026-12-18 15:22:52,009 fail2ban.actions    [1452]: text          no host: Python's logging
     Wed 2026-12-18 15:02:58 UTC host sshd[12]: text                   other times before a process id: journalctl
-    haproxy[7]: text                                                  neither time nor host
     <189>52: Oct 10 12:34:56.789 UTC: host LEEF:2.0|text              any of these parts before a device's format
 
 `predecode` cuts at fixed positions, as stock decoders expect, so it cuts some of these in the middle of a word.
@@ -102,13 +101,13 @@ _PYTHON = re.compile(
 )
 _TAGGED = re.compile(
     _PRIORITY
-    + rb"(?:(?P<stamp>(?:[A-Z][a-z]{2} )?(?:"
+    + rb"(?P<stamp>(?:[A-Z][a-z]{2} )?(?:"
     + _MONTHLY
     + rb"|\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:\.\d++)?(?: (?:UTC|[A-Z]{1,3}T))?) (?:"
     + _FACILITY
     + rb"|(?P<host>"
     + _HOST
-    + rb") ))?(?P<program>[a-z][\w./-]*+)\[\d++\]: "
+    + rb") )(?P<program>[a-z][\w./-]*+)\[\d++\]: "
 )
 _DEVICE = re.compile(
     _PRIORITY
