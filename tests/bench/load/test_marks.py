@@ -76,10 +76,10 @@ def test_every_mark_raises_an_alert_with_the_starter_ruleset() -> None:
     assert all(alerts(judge, line, 1.7e9 + number / 100) for number, line in enumerate(marked))
 
 
-def test_the_built_in_mix_alerts_for_about_three_in_five() -> None:
+def test_the_built_in_mix_alerts_for_about_half() -> None:
     judge, mix = analyzer(), lines.built_in(2000)
     count = sum(alerts(judge, line, 1.7e9 + number) for number, line in enumerate(mix))
-    assert 0.5 < count / len(mix) < 0.75
+    assert 0.4 < count / len(mix) < 0.6
     assert lines.built_in(50) == mix[:50]
 
 

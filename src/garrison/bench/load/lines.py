@@ -59,7 +59,7 @@ def events(lines: Sequence[bytes]) -> list[bytes]:
 
 
 def built_in(count: int = 1000) -> list[bytes]:
-    """Return `count` lines of usual Linux hosts, always the same; most rulesets raise alerts for about 60 % of them."""
+    """Return `count` lines of usual Linux hosts, always the same; about half alert at one line a second."""
     return [_line(number).encode() for number in range(count)]
 
 
