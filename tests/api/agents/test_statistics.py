@@ -18,7 +18,6 @@ from tests.api.lab import furnish
 from tests.support.api.node import api_node
 from tests.support.reference import vectors
 
-RECORDED = dict(vectors("captures/orders-tcp.json")["requests_and_answers_at_the_local_socket"])
 STATE = AgentState(
     status="connected",
     last_keepalive="2026-11-25 04:30:52",
@@ -28,6 +27,11 @@ STATE = AgentState(
     msg_buffer=0,
     buffer_enabled=True,
 )
+
+
+def recorded() -> dict[str, str]:
+    """The answers of a stock agent, by request."""
+    return dict(vectors("captures/orders-tcp.json")["requests_and_answers_at_the_local_socket"])
 
 
 def collected(*names: str) -> str:
@@ -47,7 +51,7 @@ def page(names: tuple[str, ...], **more: bool) -> str:
 
 
 def test_the_recorded_state_of_an_agent() -> None:
-    assert agent_item(RECORDED["agent getstate"]) == {
+    assert agent_item(recorded()["agent getstate"]) == {
         "status": "connected",
         "last_keepalive": "2026-11-25T04:30:52Z",
         "last_ack": "2026-11-25T04:30:53Z",
@@ -60,7 +64,7 @@ def test_the_recorded_state_of_an_agent() -> None:
 
 def test_a_collector_without_numbers_says_so() -> None:
     with pytest.raises(ApiError, match="Statistics unavailable") as error:
-        CollectorPages().receive(RECORDED["logcollector getstate"])
+        CollectorPages().receive(recorded()["logcollector getstate"])
     assert error.value.code == 1117
 
 
@@ -113,7 +117,7 @@ def test_the_operation_returns_the_answers_of_stock_agents(tmp_path: Path) -> No
             furnish(node)
             asked = node.cluster.answers
             asked["request_agent"] = lambda given: {
-                "answer": RECORDED[f"{given['target']} {given['payload']}"]
+                "answer": recorded()[f"{given['target']} {given['payload']}"]
             }
 
             async def stats(identity: str, component: str) -> Any:
