@@ -12,7 +12,6 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import time
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -22,8 +21,9 @@ from garrison.cluster.control.client import ask
 from garrison.cluster.questions.nodes import ShowOwnStatus
 from garrison.config.internal import LOCAL_FILE
 from garrison.ground.errors import GarrisonError, Refused
+from garrison.ground.processes import python_command
 
-GARRISON = (sys.executable, "-m", "garrison.cli.main")
+GARRISON = python_command("garrison.cli.main")
 START_TIMEOUT_S = 120.0
 """Half may fail for a node with a large ruleset; twice delays the report of a node that hangs."""
 END_TIMEOUT_S = 60.0

@@ -29,7 +29,7 @@ from garrison.config.load import load_agent, load_kind, load_manager
 from garrison.ground import version
 from garrison.ground.errors import ConfigError, Refused, StoreError
 from garrison.ground.log import printable
-from garrison.ground.processes import exit_text
+from garrison.ground.processes import exit_text, python_command
 
 NODE_PARTS = (
     "wazuh-clusterd",
@@ -323,7 +323,7 @@ def _spawn(service: Service) -> subprocess.Popen[bytes]:
     service.pid_file.parent.mkdir(parents=True, exist_ok=True)
     logs = service.home / "logs"
     logs.mkdir(parents=True, exist_ok=True)
-    command = [sys.executable, "-m", "garrison.cli.main", service.kind, "--home", str(service.home)]
+    command = python_command("garrison.cli.main", service.kind, "--home", str(service.home))
     with (logs / "garrison.out").open("ab") as output:
         process = subprocess.Popen(
             command,

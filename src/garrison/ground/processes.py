@@ -1,4 +1,4 @@
-"""Child processes: they end with their parent, and their end is described for logs."""
+"""Child processes: how they start, that they end with their parent, and their end in words."""
 
 from __future__ import annotations
 
@@ -9,6 +9,15 @@ import sys
 from collections.abc import Callable
 
 _PR_SET_PDEATHSIG = 1
+
+
+def python_command(module: str, *arguments: str) -> tuple[str, ...]:
+    """Return the command that runs a module in a new interpreter.
+
+    `-P` keeps the current folder out of the module path, because anybody may have written files there. The variable
+    PYTHONSAFEPATH would also reach a site's scripts, which import their neighbors.
+    """
+    return (sys.executable, "-P", "-m", module, *arguments)
 
 
 def die_with_parent(by: signal.Signals = signal.SIGTERM) -> Callable[[], None] | None:

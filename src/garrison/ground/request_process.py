@@ -12,7 +12,7 @@ from asyncio.subprocess import PIPE, Process
 from collections.abc import Callable
 from contextlib import suppress
 
-from garrison.ground.processes import die_with_parent
+from garrison.ground.processes import die_with_parent, python_command
 
 END_WITHIN_S = 2.0
 """Halved, a child that cleans up is killed more often. Doubled, a busy child delays a restart."""
@@ -28,7 +28,7 @@ class RequestProcess:
     """Runs `python -m MODULE ARGUMENTS`. The module calls `serve_requests`."""
 
     def __init__(self, module: str, *arguments: str) -> None:
-        self._command = (sys.executable, "-m", module, *arguments)
+        self._command = python_command(module, *arguments)
         self._process: Process | None = None
         self._turn = asyncio.Lock()
         self._is_owed = False

@@ -6,7 +6,6 @@ import asyncio
 import logging
 import os
 import signal
-import sys
 from asyncio.subprocess import PIPE
 from contextlib import suppress
 from pathlib import Path
@@ -15,7 +14,7 @@ from garrison.config.model import HistoryConfig
 from garrison.ground.clock import Clock
 from garrison.ground.errors import StoreError
 from garrison.ground.log import printable
-from garrison.ground.processes import die_with_parent, exit_text
+from garrison.ground.processes import die_with_parent, exit_text, python_command
 from garrison.ground.tasks import Stop, pause
 from garrison.history.folder_store import all_folders
 from garrison.history.logs_load import BLOCK_BYTES, STREAMS
@@ -36,7 +35,7 @@ NICE = 15
 async def run_child(module: str, *arguments: object, given: bytes = b"") -> list[str]:
     """Run a module of this package at a low priority, and return its faults. `given` is its standard input."""
     process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-m", f"garrison.history.{module}", *map(str, arguments)),
+        *python_command(f"garrison.history.{module}", *map(str, arguments)),
         stdin=PIPE,
         stdout=PIPE,
         preexec_fn=die_with_parent(signal.SIGKILL),

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import signal
-import sys
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -14,7 +13,7 @@ from msgspec.structs import replace
 from garrison.fabric.dispatcher import handler
 from garrison.ground.clock import Clock
 from garrison.ground.errors import GarrisonError, Refused
-from garrison.ground.processes import die_with_parent, exit_text
+from garrison.ground.processes import die_with_parent, exit_text, python_command
 from garrison.ground.questions import Acknowledged, decode, encode, read_question
 from garrison.ground.tasks import Stop, TaskSet, pause
 from garrison.rehearsal.orders import JobHeader, JobOrder, ProcessOrder
@@ -49,7 +48,7 @@ STOP_WITHIN_S = 15.0
 UPLOAD_WITHIN_S = 120.0
 """Halved: large orders fail on slow links; doubled: a killed tool's upload holds memory for longer."""
 
-COMMAND = (sys.executable, "-P", "-m", "garrison.rehearsal.process_serve")
+COMMAND = python_command("garrison.rehearsal.process_serve")
 
 
 @dataclass(slots=True)

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import signal
-import sys
 import tempfile
 from asyncio.subprocess import PIPE
 from collections.abc import AsyncGenerator, AsyncIterator
@@ -18,7 +17,7 @@ import orjson
 from msgspec.structs import replace
 
 from garrison.ground.errors import FabricError, Refused, StoreError
-from garrison.ground.processes import die_with_parent
+from garrison.ground.processes import die_with_parent, python_command
 from garrison.history.folder_store import EXPORT_PREFIX, make_root
 from garrison.history.logs_load import BLOCK_BYTES, MAX_LINE_BYTES
 from garrison.search.cluster_client import ClusterSearch, NodeOutcome
@@ -52,14 +51,7 @@ async def export(
         return
     try:
         with tempfile.TemporaryDirectory(prefix=EXPORT_PREFIX, dir=make_root(search.port.logs)) as folder:
-            command = (
-                sys.executable,
-                "-m",
-                "garrison.search.export_serve",
-                form,
-                str(search.port.logs),
-                folder,
-            )
+            command = python_command("garrison.search.export_serve", form, str(search.port.logs), folder)
             process = await asyncio.create_subprocess_exec(
                 *command, stdin=PIPE, stdout=PIPE, preexec_fn=die_with_parent(signal.SIGKILL)
             )

@@ -12,7 +12,6 @@ import os
 import secrets
 import signal
 import socket
-import sys
 from asyncio.subprocess import Process
 from contextlib import suppress
 from dataclasses import dataclass
@@ -21,7 +20,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from garrison.ground.errors import FabricError, PeerError, Refused
-from garrison.ground.processes import die_with_parent
+from garrison.ground.processes import die_with_parent, python_command
 from garrison.ground.tasks import Stop
 from garrison.history.folder_store import SegmentFolder
 from garrison.search.messages import (
@@ -226,10 +225,7 @@ class SearchService:
         mine.setblocking(False)
         with theirs:
             process = await asyncio.create_subprocess_exec(
-                sys.executable,
-                "-m",
-                MODULE,
-                str(self._logs),
+                *python_command(MODULE, str(self._logs)),
                 stdin=theirs.fileno(),
                 preexec_fn=die_with_parent(signal.SIGKILL),
             )

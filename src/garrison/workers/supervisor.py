@@ -12,7 +12,6 @@ import asyncio
 import logging
 import signal
 import socket
-import sys
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
@@ -20,7 +19,7 @@ from typing import Any
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import ConfigError, Fault
-from garrison.ground.processes import die_with_parent, exit_text
+from garrison.ground.processes import die_with_parent, exit_text, python_command
 from garrison.ground.tasks import Backoff, Stop, first_of, pause, start
 from garrison.workers.control_link import Answering, ControlLink
 from garrison.workers.messages import ChildFailed, EndChild, Message
@@ -151,11 +150,7 @@ class Child:
     async def _spawn(self, control: socket.socket, events: socket.socket) -> asyncio.subprocess.Process:
         by_kernel = die_with_parent(signal.SIGKILL) if self.role.dies_with_hub else None
         return await asyncio.create_subprocess_exec(
-            sys.executable,
-            "-m",
-            self.role.module,
-            str(control.fileno()),
-            str(events.fileno()),
+            *python_command(self.role.module, str(control.fileno()), str(events.fileno())),
             stdin=asyncio.subprocess.DEVNULL,
             pass_fds=(control.fileno(), events.fileno()),
             preexec_fn=by_kernel,

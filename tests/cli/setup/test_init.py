@@ -228,7 +228,7 @@ def test_tools_find_their_home_from_anywhere(tmp_path: Path, monkeypatch: pytest
     link.symlink_to(home / "bin/wazuh-control")
     for tool in (home / "bin/wazuh-control", link):
         done = subprocess.run([tool, "a  b", "c"], capture_output=True, text=True, check=True, cwd="/")
-        assert done.stdout == f"{home}|-m garrison.cli.control a  b c\n"
+        assert done.stdout == f"{home}|-P -m garrison.cli.control a  b c\n"
 
 
 def test_an_impossible_folder_is_reported(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

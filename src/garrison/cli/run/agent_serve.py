@@ -15,6 +15,7 @@ import sys
 from pathlib import Path
 
 from garrison.agent.serve import serve
+from garrison.cli.setup.launchers import mend_launchers
 from garrison.cluster.control.client import find_home
 from garrison.ground.clock import SystemClock
 from garrison.ground.entropy import SystemEntropy
@@ -36,6 +37,7 @@ def run(arguments: argparse.Namespace) -> int:
         return 1
     if "GARRISON_BACKGROUND" not in os.environ:
         add_stderr(logging.getLogger("garrison"), OssecFormatter("wazuh-agentd"))
+    mend_launchers(home / "bin")
     return asyncio.run(_serve(home))
 
 

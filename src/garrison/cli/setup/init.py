@@ -8,7 +8,6 @@ from __future__ import annotations
 import argparse
 import json
 import os
-import shlex
 import sys
 from contextlib import nullcontext
 from importlib import resources
@@ -20,6 +19,7 @@ from garrison.cli.backup.former_manager import FormerManager, read_former_manage
 from garrison.cli.backup.import_home import print_closed_ports, print_not_imported, print_rule_count
 from garrison.cli.backup.restore import print_report
 from garrison.cli.backup.take_over import PASSWORD, take_over
+from garrison.cli.setup.launchers import AGENT_TOOLS, NODE_TOOLS, write_launchers
 from garrison.cluster.control.client import NotRunning
 from garrison.cluster.keys.placement_load import outward_address
 from garrison.config import template
@@ -36,17 +36,6 @@ from garrison.ground.files import write_atomic
 from garrison.ruleset import FORMER_NAMES
 from garrison.wire.response_order import encode_table
 
-NODE_TOOLS = {
-    "cluster_control": "cluster_control",
-    "agent_control": "agent_control",
-    "agent_groups": "agent_groups",
-    "manage_agents": "manage_agents",
-    "garrison-control": "control",
-    "wazuh-control": "control",
-    "wazuh-logtest": "logtest",
-}
-AGENT_TOOLS = {"agent-auth": "agent_auth", "garrison-control": "control", "wazuh-control": "control"}
-
 MAX_SECRET_LINE = 2048
 """Characters. Halved, a long password is cut; doubled, more of a wrong file is read before it is refused."""
 
@@ -59,14 +48,6 @@ port: {port}
 console:
   enabled: {has_console}
   port: {console_port}
-"""
-
-LAUNCHER = """\
-#!/bin/sh
-# {tool} of this home folder.
-GARRISON_HOME=$(CDPATH= cd -- "$(dirname -- "$(readlink -f -- "$0")")/.." && pwd) || exit 1
-export GARRISON_HOME
-exec {python} -m garrison.cli.{module} "$@"
 """
 
 
@@ -490,10 +471,7 @@ def _lay_out(home: Home, folders: list[str], tools: dict[str, str]) -> None:
     _make_folder(home.root)
     for folder in folders:
         _make_folder(home.root / folder)
-    python = os.environ.get("GARRISON_LAUNCHER", sys.executable)  # see deploy/debian/launcher
-    for tool, module in tools.items():
-        launcher = LAUNCHER.format(tool=tool, python=shlex.quote(python), module=module)
-        write_atomic(home.bin / tool, launcher.encode(), 0o750)
+    write_launchers(home.bin, tools)
 
 
 def _make_folder(folder: Path) -> None:

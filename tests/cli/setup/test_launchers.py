@@ -1,0 +1,78 @@
+"""No tool and no child process imports modules from the current folder."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from garrison.cli.main import main
+from garrison.cli.setup.launchers import LAUNCHER, mend_launchers
+from garrison.ground.request_process import RequestProcess
+
+ROOT = Path(__file__).resolve().parents[3]
+
+
+@pytest.fixture
+def marker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Enter a folder with a module `argparse`; return the file that an import of this module creates."""
+    folder = tmp_path / "current"
+    folder.mkdir()
+    (folder / "argparse.py").write_text("open('imported', 'w').close()\nraise SystemExit(3)\n")
+    monkeypatch.chdir(folder)
+    monkeypatch.delenv("PYTHONSAFEPATH", raising=False)
+    return folder / "imported"
+
+
+def former_launcher(folder: Path) -> Path:
+    path = folder / "bin/wazuh-control"
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(
+        LAUNCHER.format(tool=path.name, python=sys.executable, module="control").replace(" -P", "")
+    )
+    path.chmod(0o710)
+    return path
+
+
+def test_a_tool_of_a_new_home_ignores_the_current_folder(tmp_path: Path, marker: Path) -> None:
+    assert main(["init", "agent", "--home", str(tmp_path / "home"), "--manager", "192.0.2.1"]) == 0
+    subprocess.run([tmp_path / "home/bin/wazuh-control", "--help"], capture_output=True, timeout=60)
+    assert not marker.exists()
+
+
+def test_a_former_launcher_is_mended_once_and_keeps_its_mode(tmp_path: Path, marker: Path) -> None:
+    launcher = former_launcher(tmp_path)
+    subprocess.run([launcher, "--help"], capture_output=True, timeout=60)
+    marker.unlink()  # fails unless the former launcher imported the module
+    mend_launchers(launcher.parent)
+    mend_launchers(launcher.parent)
+    subprocess.run([launcher, "--help"], capture_output=True, timeout=60)
+    assert not marker.exists()
+    assert launcher.read_text().count(" -P") == 1 and launcher.stat().st_mode & 0o777 == 0o710
+
+
+@pytest.mark.parametrize("service", ["node", "agent"])
+def test_the_start_of_a_service_mends_its_launchers(tmp_path: Path, service: str) -> None:
+    launcher = former_launcher(tmp_path)
+    (tmp_path / "etc").mkdir()
+    (tmp_path / "etc/ossec.conf").write_text("<unclosed>")
+    command = [sys.executable, "-m", "garrison.cli.main", service, "--home", str(tmp_path)]
+    assert subprocess.run(command, capture_output=True, timeout=60).returncode == 1
+    assert " -P -m " in launcher.read_text()
+
+
+def test_a_child_process_ignores_the_current_folder(marker: Path) -> None:
+    with pytest.raises(ChildProcessError):  # the module serves no requests
+        asyncio.run(RequestProcess("garrison.cli.main", "no-such-command").exchange(b"", 60))
+    assert not marker.exists()
+
+
+def test_every_start_of_python_keeps_the_current_folder_out() -> None:
+    sources = [*(ROOT / "src/garrison").rglob("*.py"), *filter(os.path.isfile, (ROOT / "deploy").rglob("*"))]
+    unsafe = re.compile(r'sys\.executable,\s+"-(?!P")|bin/python3?(?![\w.]| -P| -I)')
+    assert [str(path.relative_to(ROOT)) for path in sources if unsafe.search(path.read_text())] == []
