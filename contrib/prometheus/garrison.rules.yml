@@ -80,6 +80,34 @@ groups:
           summary: "{{ $labels.instance }} lost events"
           description: A process was killed. Read logs/ossec.log, and check the memory.
 
+      - alert: GarrisonEventsNotAnalyzed
+        expr: increase(garrison_failed_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not analyze some events"
+          description: Its logs/ossec.log names the error and the sender.
+
+      - alert: GarrisonAnalysisCutShort
+        expr: increase(garrison_unfinished_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} ended the analysis of some events early"
+          description: A rule or decoder took too long. Read logs/ossec.log.
+
+      - alert: GarrisonDetectionForgets
+        expr: increase(garrison_forgotten_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} dropped entries of {{ $labels.memory }}"
+          description: Rules may miss events. Read garrison cluster status and logs/ossec.log.
+
+      - alert: GarrisonResponsesMissed
+        expr: increase(garrison_responses_total{outcome!="sent"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Active responses of {{ $labels.instance }} were not carried out"
+          description: Its logs/ossec.log names the agents and the reason.
+
       - alert: GarrisonAlertsAreLate
         expr: rate(garrison_alert_latency_seconds_sum[5m]) / rate(garrison_alert_latency_seconds_count[5m]) > 10
         for: 10m

@@ -1,11 +1,14 @@
-"""The real promtool evaluates each alert rule on a faulty and on a healthy cluster."""
+"""The real promtool evaluates each alert rule on a faulty and on a healthy cluster. No loss is unwatched."""
 
 from __future__ import annotations
 
+import asyncio
+import re
 from pathlib import Path
 
 import yaml
 
+from tests.support.api.node import api_node
 from tests.support.dashboard import ALERT_RULES, promtool
 
 ONE, ZERO, RISING = "1x400", "0x400", "0+1x400"
@@ -20,6 +23,10 @@ CASES = {
     "MasterChangesOften": [("lease_changes_total", RISING, "0x390 1x10")],
     "NodeRestartsOften": [("start_time_seconds", RISING, "0x390 1x10")],
     "EventsLost": [("lost_total", "0x390 1x10", ONE)],
+    "EventsNotAnalyzed": [("failed_total", RISING, ONE)],
+    "AnalysisCutShort": [("unfinished_total", RISING, ONE)],
+    "DetectionForgets": [("forgotten_total", RISING, ONE)],
+    "ResponsesMissed": [('responses_total,outcome="missed"', RISING, ONE), ('responses_total,outcome="sent"', RISING, RISING)],
     "AlertsAreLate": [("alert_latency_seconds_sum", "0+20x400", RISING), ("alert_latency_seconds_count", RISING, RISING)],
     "ManyAgentsDisconnected": [('agents,status="disconnected"', ONE, ONE), ('agents,status="active"', ONE, "9x400")],
     "OutputFails": [("output_up", ZERO, ONE)],
@@ -50,3 +57,36 @@ def test_each_rule_fires_for_its_fault_alone(tmp_path: Path) -> None:
         yaml.safe_dump({"rule_files": [str(ALERT_RULES)], "evaluation_interval": "5m", "tests": [test]})
     )
     assert "SUCCESS" in promtool("test", "rules", str(tmp_path / "test.yml"))
+
+
+NO_LOSS = {
+    "garrison_alerts_total",
+    "garrison_api_answers_total",
+    "garrison_api_failed_logins_total",  # the caller gets the refusal
+    "garrison_events_total",
+    "garrison_logged_total",
+    "garrison_output_delivered_total",
+    "garrison_output_failures_total",  # the output tries again
+}
+"""Counters that need no rule, because they count nothing that is dropped, lost, refused or cut."""
+
+LOSS = re.compile(
+    r"\b(drop|lost|lose|loss|refus|reject|cut|truncat|miss|skip|evict|forg[eo]t|discard|left.out)", re.I
+)
+
+
+def test_a_shipped_rule_watches_every_metric_of_dropped_things(tmp_path: Path) -> None:
+    async def scrape() -> str:
+        async with api_node(tmp_path) as node:
+            node.cluster.answers["metrics"] = {}
+            return (await node.raw("GET", "/metrics", address="127.0.0.1")).body.decode()
+
+    metrics = re.findall(r"^# HELP (\w+) (.*)\n# TYPE \w+ (\w+)$", asyncio.run(scrape()), re.MULTILINE)
+    counters = {name for name, _, kind in metrics if kind == "counter"}
+    losses = {name for name, about, _ in metrics if LOSS.search(f"{name.replace('_', ' ')} {about}")}
+    (group,) = yaml.safe_load(ALERT_RULES.read_text())["groups"]
+    watched = {name for rule in group["rules"] for name in re.findall(r"garrison_\w+", rule["expr"])}
+    assert counters >= NO_LOSS
+    assert (counters | losses) - NO_LOSS - watched == set(), (
+        "add a rule to contrib/prometheus, and a row to CASES"
+    )
