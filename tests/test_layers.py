@@ -13,6 +13,7 @@ SOURCE = Path(__file__).resolve().parents[1] / "src/garrison"
 
 ORDER = (
     ("ground",),
+    ("query",),
     ("wire", "config", "web", "ruleset"),
     ("analysis", "fabric", "agent", "console"),
     ("alerts", "registry", "shared", "sigma"),
@@ -30,7 +31,7 @@ ALONE = {
     "agent": {"ground", "wire", "config"},
     "console": {"ground", "web"},
     "sigma": {"ground", "analysis"},
-    "search": {"ground", "alerts", "fabric", "history"},
+    "search": {"ground", "query", "alerts", "fabric", "history"},
     "bench": {"ground", "wire", "config", "cluster", "agent", "hosts"},
 }
 """Packages with fewer imports: the agent is installed alone, and the console uses only the API."""

@@ -14,11 +14,12 @@ from msgspec import structs
 from garrison.fabric.identity.node_info import NodeInfo
 from garrison.fabric.link import NodeAway
 from garrison.ground.errors import Refused
-from garrison.ground.query import AndCondition, Clause
+from garrison.query.syntax import AndCondition, Clause
 from garrison.search.live import AlertBatch
 from garrison.search.messages import AgentCount, CountedAlerts, FindAlerts, FoundAlerts, Hit, RuleCount
+from garrison.search.scan_load import search
 from tests.api.lab import furnish
-from tests.search.written import NOON, alert, lines_of
+from tests.search.written import NOON, alert, file_of, lines_of
 from tests.support.api.node import ApiNode, api_node
 
 ALERTS = "/x/v1/alerts"
@@ -135,7 +136,7 @@ def test_parameters_become_the_filter(tmp_path: Path) -> None:
             now = node.clock.now().timestamp()
             query = {"since": "15m", "level": 7, "rule": "5710", "rule_group": "sshd", "agent": "web-1"}
             await node.call("GET", ALERTS, {**query, "text": "a'b", "q": "data.srcip=1;rule.level>6"})
-            asked = node.alerts.asked[-1][1].filter
+            asked = node.alerts.asked[0][1].filter
             assert (asked.since, asked.until, asked.min_level) == (now - 900, now, 7)
             assert (asked.rule, asked.rule_group, asked.agent, asked.text) == ("5710", "sshd", "web-1", "a'b")
             assert asked.readable is None
@@ -312,5 +313,27 @@ def test_where_an_alert_comes_from_is_not_said_by_the_alert(tmp_path: Path) -> N
             stream = await opened(node, {})
             node.stream.hand(AlertBatch(0, 1, (forged.replace(b"node01", b"node02"),)))
             assert events(await upcoming(node, stream, 1) or b"")[0][1]["node"] == "node01"
+
+    asyncio.run(work())
+
+
+def test_a_field_that_no_readable_record_has_gives_a_hint(tmp_path: Path) -> None:
+    async def work() -> None:
+        async with api_node(tmp_path) as node:
+            path = file_of(tmp_path / "searched", "2026-11-25")
+            path.write_bytes(lines_of([alert(NOON)]))
+            node.alerts.answer = lambda name, asked: search(tmp_path / "searched", asked)
+            period = {"since": "2026-11-25T11:00:00Z", "until": "2026-11-25T13:00:00Z", "node": "node01"}
+
+            async def hints(end: str = "", **more: str) -> Any:
+                return (await node.call("GET", ALERTS + end, period | more))["data"]["hints"]
+
+            absent = "none of the alerts of this period has a value in the field"
+            assert await hints(q="data.srcip=192.0.2.1") == []
+            assert await hints(q="srcip=192.0.2.1") == [f"{absent} 'srcip'; did you mean 'data.srcip'?"]
+            assert await hints(q="rule.level>=3 OR data.color=red") == [f"{absent} 'data.color'"]
+            assert await hints("/count", by="rule.id,data.color") == [f"{absent} 'data.color'"]
+            refusal = await node.call("GET", ALERTS, {"q": "rule.level=>3"}, status=400)
+            assert refusal["error"] == 1409 and "at character 11" in refusal["detail"]
 
     asyncio.run(work())

@@ -18,6 +18,7 @@ from garrison.api.http.parameters import LOWERED, parsed_body, parsed_query
 from garrison.api.http.query import parse
 from garrison.api.http.routes import JSON
 from garrison.api.route_table import all_routes
+from garrison.query.syntax import ARRAY_LIST, DATABASE_LIST
 
 ROUTES = all_routes()
 PATHS = description(ROUTES, "4.14.7")["paths"]
@@ -105,9 +106,9 @@ def test_bodies(route: Any) -> None:
 @given(values_of(formats.QUERY_TOLD.schema()), st.booleans())
 def test_a_query_of_the_described_form_is_wrong_with_a_number_at_most(text: str, is_database: bool) -> None:
     try:
-        parse(text, is_database=is_database)
+        parse(text, DATABASE_LIST if is_database else ARRAY_LIST)
     except ApiError as error:
-        assert error.code == 1407
+        assert error.code in (1407, 1409)
 
 
 def test_expressions_are_those_of_the_standard() -> None:

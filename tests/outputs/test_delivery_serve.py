@@ -248,3 +248,26 @@ def test_dead_letters_are_sent_again_with_their_ids_also_after_a_restart(peer: R
         assert peer.numbers == [1, 5, 2, 4] and peer.alerts[-1].id == ids[-1]
         assert [each["alert"] for each in lab.dead_letters()] == ["no alert", alert(3, level=0)]
         assert not list(lab.home.dead_letters.glob("*.resend/*"))
+
+
+@pytest.mark.parametrize(
+    ("query", "numbers", "hint"),
+    [
+        ("rule.level>=10", [2, 3], ""),
+        ("rule.level&lt;=10 AND NOT id=1", [2], ""),
+        (
+            "rule.levle>=10",
+            [],
+            "none of the 3 alerts that its query has tested has a value in the field 'rule.levle'; did you mean 'rule.level'?",
+        ),
+    ],
+)
+def test_a_query_selects_alerts_and_an_absent_field_gives_a_hint(
+    peer: Recorder, query: str, numbers: list[int], hint: str
+) -> None:
+    write_alerts(
+        Home(peer.root), TODAY, *(alert(number, level=level) for number, level in ((1, 3), (2, 10), (3, 12)))
+    )
+    with peer.lab(f"<start_at>beginning</start_at><query>{query}</query>") as lab:
+        assert lab.deliver().hint == hint
+    assert peer.numbers == numbers

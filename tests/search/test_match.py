@@ -10,10 +10,11 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from garrison.ground.query import AndCondition, Clause, Condition, OrCondition
 from garrison.history.columns import computed, parsed
 from garrison.history.engine_load import HistoryEngine
 from garrison.history.text import words_of
+from garrison.query.checks import parse_record_query
+from garrison.query.syntax import AndCondition, Clause, Condition, NotCondition, OrCondition
 from garrison.search.lines import alert_of
 from garrison.search.live import LiveAlert
 from garrison.search.match import matcher
@@ -68,7 +69,28 @@ WISHES: list[tuple[dict[str, Any], list[int]]] = [
 
 
 TEXTS = st.sampled_from(
-    ["a", "A", "ab", "b", "10", "9", "-1.5", "null", "%", "'", '"', "\\", "é", "É", "true", "", " "]
+    [
+        "a",
+        "A",
+        "ab",
+        "b",
+        "10",
+        "9",
+        "-1.5",
+        "null",
+        "%",
+        "'",
+        '"',
+        "\\",
+        "\\\\",
+        "é",
+        "É",
+        "true",
+        "",
+        " ",
+        "h\\a",
+        "a@h",
+    ]
 )
 SCALARS = TEXTS | st.integers(-20, 20) | st.booleans() | st.none()
 FIELDS = (
@@ -105,14 +127,18 @@ ALERTS = st.fixed_dictionaries(
 CLAUSES = st.builds(
     Clause,
     field=st.sampled_from(FIELDS),
-    op=st.sampled_from(["=", "!=", "<", ">", "~"]),
-    value=TEXTS.filter(bool),
-)
+    op=st.sampled_from(["=", "!=", "<", "<=", ">", ">=", "~", "like"]),
+    value=TEXTS.filter(bool) | st.sampled_from(["a*", "?", "*"]),
+).filter(lambda clause: clause.field != "rule.level" or clause.value in ("9", "10", "-1.5"))
 
 
 def nested(inner: st.SearchStrategy[Condition]) -> st.SearchStrategy[Condition]:
     parts = st.lists(inner, min_size=1, max_size=3).map(tuple)
-    return st.builds(AndCondition, parts=parts) | st.builds(OrCondition, parts=parts)
+    return (
+        st.builds(AndCondition, parts=parts)
+        | st.builds(OrCondition, parts=parts)
+        | st.builds(NotCondition, parts=parts)
+    )
 
 
 CONDITIONS: st.SearchStrategy[Condition] = st.recursive(CLAUSES, nested, max_leaves=4)
@@ -166,6 +192,67 @@ def test_filters(engine: HistoryEngine, wish: dict[str, Any], expected: list[int
     assert found_by_engine(engine, lines, wanted(**wish)) == ids
 
 
+def record(number: int, level: int, at: str = "12:00:00.000+0000", **data: Any) -> bytes:
+    alert = {
+        "timestamp": f"2026-11-25T{at}",
+        "rule": {"level": level},
+        "id": f"1795608000.{number}",
+        "data": data,
+    }
+    return json.dumps(alert, separators=(",", ":")).encode()
+
+
+RECORDS = [
+    record(0, 3, srcip="10.1.2.3", dstuser="alice", url="/a?b"),
+    record(1, 10, srcip="2001:0DB8:0000:0000:0000:0000:0000:0009", dstuser="HOST\\Alice", port="443"),
+    record(2, 12, win={"eventdata": {"ipAddress": "::ffff:10.1.2.3", "user": "HOST\\\\alice"}}, port="80"),
+    record(3, 9, "21:00:00.000+0800", srcip="2001:db8::90", dstuser="malice", srcuser="alice@example.org"),
+    record(4, 5, srcip="110.1.2.3", dstuser="alice\\bob"),
+]
+
+
+@pytest.mark.parametrize(
+    ("wish", "expected"),
+    [
+        ({"q": "rule.level>=10"}, "12"),
+        ({"q": "rule.level<=3"}, "0"),
+        ({"q": "rule.level >= 9 AND data.port<=80"}, "2"),
+        ({"q": "rule.level=3 or data.port=443 and rule.level=12"}, "0"),
+        ({"q": "NOT data.port=443"}, "0234"),
+        ({"q": "data.port!=443"}, "2"),
+        ({"q": "not (rule.level>5, data.dstuser=alice)"}, "4"),
+        ({"q": "data.dstuser=*ALICE"}, "013"),
+        ({"q": "data.dstuser!=?alice"}, "014"),
+        ({"q": "data.dstuser~a*c"}, "0134"),
+        ({"q": "data.dstuser='*alice'"}, ""),
+        ({"q": "data.url~?"}, "0"),
+        ({"q": "source.ip=10.0.0.0/8"}, "02"),
+        ({"q": "source.ip!=10.0.0.0/8"}, "134"),
+        ({"q": "related.ip=2001:db8::/32"}, "13"),
+        ({"q": "data.srcip=2001:db8::9"}, "1"),
+        ({"q": "data.win.eventdata.ipAddress=10.1.2.3"}, "2"),
+        ({"q": "user.name=host\\alice"}, "12"),
+        ({"q": "user.name=host\\a*"}, "12"),
+        ({"q": "timestamp>=2026-11-25T13:00"}, "3"),
+        ({"q": "timestamp>2026-11-25T13:00"}, ""),
+        ({"user": "alice"}, "0123"),
+        ({"user": "host\\alice"}, "12"),
+        ({"text": "host\\alice"}, "12"),
+        ({"address": "2001:db8::9"}, "1"),
+        ({"address": "2001:db8:0:0:0:0:0:90"}, "3"),
+        ({"address": "10.1.2.3"}, "02"),
+    ],
+    ids=str,
+)
+def test_search_and_stream_find_these_records(
+    engine: HistoryEngine, wish: dict[str, Any], expected: str
+) -> None:
+    filter = wanted(where=parse_record_query(wish["q"])) if "q" in wish else wanted(**wish)
+    ids = {f"1795608000.{number}" for number in expected}
+    assert found_by_test(RECORDS, filter) == ids
+    assert found_by_engine(engine, RECORDS, filter) == ids
+
+
 @settings(max_examples=100, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(alerts=st.lists(ALERTS, min_size=1, max_size=6), filter=FILTERS)
 def test_a_search_finds_what_the_stream_lets_through(
@@ -184,9 +271,10 @@ def shape(value: Any) -> Any:
             "other" if value.field.startswith(("data", "none")) else value.field
         )  # a column has its own SQL
         number = value.value.lstrip("-").replace(".", "", 1).isdigit()
-        text = value.value if value.value == "null" else "7" if number else "x'; --"
+        backslash = "\\" * value.value.count("\\")  # it has a second spelling
+        text = value.value if value.value == "null" else "7" if number else f"x'; --{backslash}"
         return Clause(field=field, op=value.op, value=text)
-    if isinstance(value, AndCondition | OrCondition):
+    if isinstance(value, AndCondition | OrCondition | NotCondition):
         return type(value)(parts=tuple(map(shape, value.parts)))
     return value
 

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from garrison.ground.errors import PeerError
-from garrison.ground.query import AndCondition, Clause, Condition
+from garrison.query.syntax import AndCondition, Clause, Condition
 from garrison.search.messages import (
     MAX_DEPTH,
     CountedAlerts,

@@ -7,13 +7,14 @@ from typing import Any
 
 import pytest
 
-from garrison.ground.query import Clause
 from garrison.history.segments import KINDS, Kind
+from garrison.query.sql import Statement
+from garrison.query.syntax import Clause
 from garrison.search import gather
 from garrison.search.lines import alert_of
 from garrison.search.messages import CountAlerts, CountValues, FindAlerts
 from garrison.search.scan_load import search
-from garrison.search.statement import Statement, search_statement
+from garrison.search.statement import search_statement
 from tests.history.written import arrived, seal_all, spool
 from tests.search.written import NOON, alert, file_of, lines_of, wanted
 

@@ -55,4 +55,6 @@ def run(options: argparse.Namespace) -> int:
         for output in node.report.outputs if node.report else ():
             if output.problem:
                 print(f"{node.name}, {output.name}: {output.problem}")
+            if output.hint:
+                print(f"{node.name}, {output.name}: {output.hint}")
     return 0

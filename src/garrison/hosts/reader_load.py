@@ -20,6 +20,7 @@ from typing import Any, NamedTuple
 from garrison.ground.errors import StoreError
 from garrison.hosts.schema import END_OF_TIME, quoted, schema_script
 from garrison.hosts.tables import FIM_TABLES, TABLES, Cell, HostTable
+from garrison.query.sql import SQLITE_FUNCTIONS
 
 
 class HostRow(NamedTuple):
@@ -242,6 +243,8 @@ def read_hosts(path: Path) -> Iterator[HostReader]:
     exists = path.exists()
     try:
         with closing(connect_readonly(path) if exists else sqlite3.connect(":memory:")) as db:
+            for name, function in SQLITE_FUNCTIONS.items():
+                db.create_function(name, -1, function, deterministic=True)
             db.executescript("BEGIN" if exists else schema_script())
             yield HostReader(db)
     except sqlite3.DatabaseError as error:

@@ -12,10 +12,11 @@ import orjson
 from garrison.alerts.json_text import encode_json
 from garrison.analysis.patterns.osmatch import compile_match
 from garrison.config.outputs.model import OutputFilter
-from garrison.ground.query import parse_query
+from garrison.query.checks import parse_record_query
+from garrison.query.syntax import clauses
+from garrison.search.hints import field_hint
 from garrison.search.lines import alert_of
-from garrison.search.match import agent_of, level_of, matcher
-from garrison.search.messages import AlertFilter
+from garrison.search.match import agent_of, level_of, record_test
 from garrison.search.values import texts_of
 
 _COMPLIANCE = ("pci_dss", "cis", "gdpr", "gpg13", "hipaa", "nist_800_53", "tsc")
@@ -115,6 +116,30 @@ def trial_alert(output: str, node_name: str, host_name: str, at: datetime) -> Ou
 AlertTest = Callable[[OutgoingAlert], bool]
 
 
+class QueryTest:
+    """The test of an output's query. It notes which of the query's fields no alert has had."""
+
+    def __init__(self, query: str) -> None:
+        condition = parse_record_query(query)
+        self._matches = record_test(condition)
+        self._unseen = list(dict.fromkeys(clause.field for clause in clauses(condition)))
+        self._tested = 0
+
+    def __call__(self, alert: OutgoingAlert) -> bool:
+        """Return True when the alert matches."""
+        self._tested += 1
+        if self._unseen:
+            self._unseen = [field for field in self._unseen if not texts_of(alert.fields, field)]
+        return self._matches(alert.fields)
+
+    @property
+    def hint(self) -> str:
+        """A sentence about a field that may be misspelled; empty when there is none."""
+        if not (self._unseen and self._tested):
+            return ""
+        return field_hint(self._unseen[0], f"the {self._tested} alerts that its query has tested")
+
+
 def filter_tests(wanted: OutputFilter) -> list[AlertTest]:
     """Return the tests that an alert must pass, the cheap ones first."""
     tests: list[AlertTest] = []
@@ -131,8 +156,7 @@ def filter_tests(wanted: OutputFilter) -> list[AlertTest]:
     if wanted.location:
         tests.append(_any_of(wanted.location, lambda alert: [alert.text("location"), alert.origin]))
     if wanted.query:
-        matches = matcher(AlertFilter(since=0, until=0, where=parse_query(wanted.query)))
-        tests.append(lambda alert: matches(alert.fields, ""))
+        tests.append(QueryTest(wanted.query))
     return tests
 
 

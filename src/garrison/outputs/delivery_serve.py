@@ -20,7 +20,7 @@ from garrison.cluster.status.report import MAX_TEXT, OutputState, OutputStatus
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import StoreError
 from garrison.ground.tasks import Backoff, Stop, pause
-from garrison.outputs.alert import OutgoingAlert, decode_alert, filter_tests
+from garrison.outputs.alert import OutgoingAlert, QueryTest, decode_alert, filter_tests
 from garrison.outputs.backlog import OutputBacklog, decode_chunk
 from garrison.outputs.connection_client import DestinationConnection, MakeDestination
 from garrison.outputs.cursor import OutputCursor
@@ -272,6 +272,7 @@ class OutputDelivery:
             lag_s=round(lag_s, 1),
             lag_bytes=self._lag_bytes if since else 0,
             problem=problem[:MAX_TEXT],
+            hint="".join(test.hint for test in self._tests if isinstance(test, QueryTest))[:MAX_TEXT],
         )
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -13,6 +13,7 @@ from garrison.fabric.dispatcher import gather_answers
 from garrison.ground.errors import FabricError, Refused
 from garrison.history.segments import time_text
 from garrison.search import merge
+from garrison.search.hints import doubtful_fields, field_hint, probe_for
 from garrison.search.merge import MergedAlert
 from garrison.search.messages import (
     AlertFilter,
@@ -118,6 +119,26 @@ class ClusterSearch:
             texts = [faults.get(node), *_faults_of(each, request.filter)]
             self.outcomes[node] = NodeOutcome(each.matched, each.damaged, "; ".join(filter(None, texts)))
         return found
+
+    async def hints(
+        self, wanted: AlertFilter, by: Sequence[str] = (), records: Sequence[Any] = ()
+    ) -> list[str]:
+        """Return a sentence for each field of the query or of `by` that no record of the period has.
+
+        Call it after `gather` or `page`. `records` are the shown ones, whose fields need no further search.
+        """
+        matched, hints = sum(outcome.matched for outcome in self.outcomes.values()), []
+        for field in doubtful_fields(wanted, by, records, matched):
+            probe = probe_for(wanted, field)
+            gathered = await gather_answers(
+                {node: self.ask(node, probe, FoundAlerts) for node in {*self._asked, *self._holders}}
+            )
+            replies = gathered.answers.values()
+            if replies and not gathered.failures and not any(reply.matched for reply in replies):
+                since = max(wanted.since, *(reply.reached for reply in replies))
+                period = "of this period" if since == wanted.since else f"since {time_text(since * 1000)}"
+                hints.append(field_hint(field, f"the {wanted.kind} {period}"))
+        return hints
 
     async def page(self, wanted: AlertFilter, offset: int, limit: int) -> tuple[list[MergedAlert], int]:
         """Return the newest records from `offset` on, and the number of all matches.

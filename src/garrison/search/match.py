@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
-from garrison.ground.query import AndCondition, Clause, Condition
+from garrison.query.checks import record_check, spellings
+from garrison.query.evaluator import item_test
+from garrison.query.syntax import Condition
 from garrison.search.messages import AlertFilter
-from garrison.search.statement import escaped_text
-from garrison.search.values import number_of, texts_of
+from garrison.search.statement import address_pattern, escaped_text, user_pattern
+from garrison.search.values import texts_of
 
 Test = Callable[[dict[str, Any], str], bool]
 """Takes the alert and its line in lower case."""
@@ -33,17 +37,23 @@ def matcher(wanted: AlertFilter) -> Test:
         ids = frozenset(wanted.readable)
         tests.append(lambda alert, line: agent_of(alert) in ids)
     if wanted.address:
-        tests.append(lambda alert, line: wanted.address.lower() in _lowered(alert, "related.ip"))
+        tests.append(_any_text("related.ip", address_pattern(wanted.address)))
     if wanted.user:
-        tests.append(lambda alert, line: wanted.user.lower() in _lowered(alert, "related.user"))
+        tests.append(_any_text("related.user", user_pattern(wanted.user)))
     if wanted.text:
-        text = escaped_text(wanted.text).lower()
-        tests.append(lambda alert, line: text in line)
+        texts = [escaped_text(text).lower() for text in spellings(wanted.text, "~")]
+        tests.append(lambda alert, line: any(text in line for text in texts))
     if wanted.rule_group:
         tests.append(lambda alert, line: wanted.rule_group in texts_of(alert, "rule.groups"))
     if wanted.where is not None:
-        tests.append(_condition(wanted.where))
+        matches = record_test(wanted.where)
+        tests.append(lambda alert, line: matches(alert))
     return lambda alert, line: all(test(alert, line) for test in tests)
+
+
+def _any_text(field: str, pattern: str) -> Test:
+    matches = re.compile(pattern).fullmatch
+    return lambda alert, line: any(matches(text.lower()) for text in texts_of(alert, field))
 
 
 def level_of(alert: dict[str, Any]) -> int:
@@ -60,40 +70,6 @@ def agent_of(alert: dict[str, Any]) -> str:
     return identity if isinstance(identity, str) else "000"
 
 
-def _condition(condition: Condition) -> Test:
-    if isinstance(condition, Clause):
-        return _clause(condition)
-    tests = [_condition(part) for part in condition.parts]
-    if isinstance(condition, AndCondition):
-        return lambda alert, line: all(test(alert, line) for test in tests)
-    return lambda alert, line: any(test(alert, line) for test in tests)
-
-
-def _clause(clause: Clause) -> Test:
-    field, op, value = clause.field, clause.op, clause.value.lower()
-    if clause.value == "null" and op in ("=", "!="):
-        return lambda alert, line: bool(texts_of(alert, field)) is (op == "!=")
-    if op == "!=":
-        return lambda alert, line: bool(texts := _lowered(alert, field)) and value not in texts
-    matches = _comparison(op, value)
-    return lambda alert, line: any(map(matches, _lowered(alert, field)))
-
-
-def _lowered(alert: dict[str, Any], field: str) -> list[str]:
-    return [text.lower() for text in texts_of(alert, field)]
-
-
-def _comparison(op: str, value: str) -> Callable[[str], bool]:
-    wanted = number_of(value)
-    match op:
-        case "=":
-            return lambda text: text == value
-        case "~":
-            return lambda text: value in text
-        case "<" if wanted is not None:
-            return lambda text: (number := number_of(text)) is not None and number < wanted
-        case ">" if wanted is not None:
-            return lambda text: (number := number_of(text)) is not None and number > wanted
-        case "<":
-            return lambda text: text < value
-    return lambda text: text > value
+def record_test(condition: Condition) -> Callable[[dict[str, Any]], bool]:
+    """Return the test of a query for an alert or event. Raises `QueryError`."""
+    return item_test(condition, record_check, lambda field: partial(texts_of, field=field))

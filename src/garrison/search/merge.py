@@ -125,3 +125,11 @@ def top_values(counted: Sequence[CountedValues], limit: int) -> CountedValues:
             for each in counted
         ),
     )
+
+
+def empty_fields(by: Sequence[str], counted: CountedValues) -> list[str]:
+    """Return the counted fields that have no value in any group."""
+    filled = {
+        field for group in counted.groups for field, value in zip(by, group.values, strict=False) if value
+    }
+    return [field for field in by if field not in filled]

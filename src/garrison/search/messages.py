@@ -12,8 +12,9 @@ import msgspec
 from msgspec import Meta, Struct
 
 from garrison.ground.errors import PeerError
-from garrison.ground.query import Clause, Condition
 from garrison.history.segments import Kind
+from garrison.query.checks import record_check
+from garrison.query.syntax import FIELD, Clause, Condition, QueryError, clauses
 
 MAX_HITS = 10_000
 """Alerts that a list can show by pages. Half ends lists earlier; twice takes more memory for each search."""
@@ -36,7 +37,6 @@ SEARCH_S = 20.0
 MAX_FIELDS = 4
 """Fields of one count. Half answers fewer questions; twice makes far more groups."""
 LENGTH_BYTES = 4
-FIELD = r"[A-Za-z0-9_]+(?:[.\-][A-Za-z0-9_]+)*"
 
 FieldName = Annotated[str, Meta(pattern=rf"^{FIELD}\Z", max_length=256)]
 Seconds = Annotated[float, Meta(gt=0, le=120)]
@@ -245,6 +245,11 @@ def decode_request(data: bytes) -> SearchRequest:
         raise PeerError(f"a search request for more than {MAX_LINES} alerts with their lines")
     if is_deeper(request.filter.where, MAX_DEPTH):
         raise PeerError("a search request with too many levels of conditions")
+    try:
+        for clause in clauses(request.filter.where) if request.filter.where else ():
+            record_check(clause)
+    except QueryError as error:
+        raise PeerError(str(error)) from error
     return request
 
 

@@ -58,7 +58,7 @@ def _lines_with(texts: list[bytes], block: bytes) -> bytes:
 def _candidates(reader: HistoryReader, wanted: AlertFilter) -> list[HistoryPart]:
     """Return the parts without the segments that lack a word of the filter."""
     words = words_of(b"\n".join(needed_texts(wanted)))
-    if wanted.kind == "events":
+    if wanted.kind == "events" and ":" not in wanted.address:
         words |= address_words(wanted.address.encode())
 
     def may_match(part: HistoryPart) -> bool:

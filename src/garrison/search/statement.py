@@ -9,14 +9,17 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from contextlib import suppress
+from functools import partial
+from typing import Any
 
-from garrison.ground.query import AndCondition, Clause, Condition
 from garrison.history.columns import CHOSEN, COPIED, RELATED, TEXTS
 from garrison.history.segments import Kind
 from garrison.history.text import engine_text
+from garrison.query.checks import Check, record_check, spellings
+from garrison.query.networks import MAPPED_PREFIX, network_pattern
+from garrison.query.sql import DUCKDB, SqlField, Statement, joined, re2_literal, sql_condition
 from garrison.search.messages import AlertFilter, CountAlerts, CountValues
-from garrison.search.values import number_of
 
 MAX_VALUE_LENGTH = 160
 """Characters of a value beside a count. Half cuts more of them; twice lets hostile logs enlarge the reply."""
@@ -34,31 +37,19 @@ _LISTS = {*RELATED, "related.hash", *(name for name, each in COPIED.items() if e
 _FIRST_MEMBERS = {members[0]: name for name, members in CHOSEN.items()}
 _TEXTS = """CASE json_type({0}, ?) WHEN 'ARRAY' THEN json_extract_string({0}, ?) WHEN 'OBJECT' THEN []
     ELSE [json_extract_string({0}, ?)] END"""
-_TESTS = {
-    "=": "lower({0}) = lower(?)",
-    "~": "contains(lower({0}), lower(?))",
-    "<": "lower({0}) < lower(?)",
-    ">": "lower({0}) > lower(?)",
-}
-_NUMBER = r"CASE WHEN regexp_full_match({0}, '-?\d{{1,18}}(\.\d{{1,18}})?') THEN try_cast({0} AS DOUBLE) END"
-_NUMBER_TESTS = {"<": f"{_NUMBER} < ?", ">": f"{_NUMBER} > ?"}
-_OF_ADDRESS = """(FROM records WHERE "source.ip" = ?
-    UNION ALL FROM records WHERE "destination.ip" = ? AND "source.ip" IS DISTINCT FROM ?)"""
-"""Two scans, because DuckDB uses no Bloom filter and skips no page for an OR over two columns."""
+_STORED_NUMBERS = {"rule.level": '"rule.level"', "timestamp": "(at_ms / 1000)"}
+_OF_ADDRESS = """(FROM records WHERE "source.ip" = ? UNION ALL FROM records WHERE "source.ip" = ?
+    UNION ALL FROM records WHERE "destination.ip" = ? AND ("source.ip" IN (?, ?)) IS NOT TRUE
+    UNION ALL FROM records WHERE "destination.ip" = ? AND ("source.ip" IN (?, ?)) IS NOT TRUE)"""
+"""One scan for each column and spelling, because DuckDB uses no Bloom filter and skips no page for an OR."""
 _SEARCHED = {"alerts": "record", "events": '"event.original"'}
-
-
-class Statement(NamedTuple):
-    """SQL with a `?` for each of `values`, in their order."""
-
-    text: str
-    values: tuple[Any, ...] = ()
 
 
 def _selected(head: str, values: Sequence[Any], wanted: AlertFilter, tail: str = "") -> Statement:
     source, condition = Statement("records"), _filter_condition(wanted)
     if wanted.kind == "alerts" and wanted.address and ":" not in wanted.address:
-        source = Statement(_OF_ADDRESS, (wanted.address,) * 3)
+        plain, mapped = forms = _ipv4_forms(wanted.address)
+        source = Statement(_OF_ADDRESS, (*forms, plain, *forms, mapped, *forms))
     text = f"SELECT {head} FROM {source.text} WHERE {condition.text} {tail}"
     return Statement(text, (*values, *source.values, *condition.values))
 
@@ -104,7 +95,7 @@ def count_statement(request: CountAlerts) -> Statement:
         _selected(f'NULL, "rule.id", NULL, count(*), {rule}, NULL', (), wanted, "GROUP BY 2"),
         _selected(f'NULL, NULL, "agent.id", count(*), NULL, NULL, {agent}', (), wanted, "GROUP BY 3"),
     ]
-    return _joined(scans, " UNION ALL ")
+    return joined(scans, " UNION ALL ")
 
 
 def values_statement(request: CountValues) -> Statement:
@@ -147,32 +138,59 @@ def _filter_condition(wanted: AlertFilter) -> Statement:
     if wanted.address:
         parts.append(_address(wanted.address.lower(), wanted.kind))
     if wanted.user:
+        pattern = user_pattern(wanted.user)
         add(
-            '(lower("user.name") = lower(?) OR lower("source.user.name") = lower(?))',
-            wanted.user,
-            wanted.user,
+            """(regexp_full_match(lower("user.name"), ?) OR regexp_full_match(lower("source.user.name"), ?))""",
+            pattern,
+            pattern,
         )
     if wanted.rule_group:
         add('list_contains("rule.groups", ?)', wanted.rule_group)
     if wanted.text:
-        text = escaped_text(wanted.text) if wanted.kind == "alerts" else wanted.text
-        add(f"regexp_matches({_SEARCHED[wanted.kind]}, regexp_escape(?), 'i')", text)
+        texts = [
+            escaped_text(text) if wanted.kind == "alerts" else text for text in spellings(wanted.text, "~")
+        ]
+        add(f"regexp_matches({_SEARCHED[wanted.kind]}, ?, 'i')", "|".join(map(re2_literal, texts)))
     if wanted.where is not None:
-        parts.append(_condition(wanted.where, wanted.kind))
-    return _joined(parts, " AND ")
+        where = sql_condition(wanted.where, record_check, partial(_sql_field, wanted.kind), DUCKDB)
+        add(where.text, *where.values)
+    return joined(parts, " AND ")
 
 
 def _address(address: str, kind: Kind) -> Statement:
     """Return the test of the decoded addresses. The text of an event counts too, because many events have no decoder."""
-    is_v6 = ":" in address
-    test = 'lower("{}") = ?' if is_v6 else '"{}" = ?'
-    parts = [Statement(test.format(name), (address,)) for name in RELATED["related.ip"]]
-    if kind == "events":
-        before, after = ("[^0-9a-f:]", "[^0-9a-f:]") if is_v6 else ("[^0-9.]", "[^0-9]")
-        log = 'lower("event.original")' if is_v6 else '"event.original"'
-        whole = f"(^|{before}){re.escape(address)}($|{after})"
-        parts.append(Statement(f"(contains({log}, ?) AND regexp_matches({log}, ?))", (address, whole)))
-    return _joined(parts, " OR ")
+    if ":" in address:
+        pattern = address_pattern(address)
+        parts = [
+            Statement(f'regexp_full_match(lower("{name}"), ?)', (pattern,)) for name in RELATED["related.ip"]
+        ]
+        whole = f"(^|[^0-9a-f:]){pattern}($|[^0-9a-f:]|:($|[^0-9a-f:]))"
+        in_log = Statement('regexp_matches(lower("event.original"), ?)', (whole,))
+    else:
+        parts = [Statement(f'"{name}" IN (?, ?)', _ipv4_forms(address)) for name in RELATED["related.ip"]]
+        whole = f"(^|[^0-9.]){re2_literal(address)}($|[^0-9])"
+        in_log = Statement(
+            '(contains("event.original", ?) AND regexp_matches("event.original", ?))', (address, whole)
+        )
+    return joined([*parts, in_log] if kind == "events" else parts, " OR ")
+
+
+def _ipv4_forms(address: str) -> tuple[str, str]:
+    return address, MAPPED_PREFIX + address
+
+
+def address_pattern(address: str) -> str:
+    """Return a regular expression for the spellings of an address, in lower case."""
+    with suppress(ValueError):
+        if ":" in address:
+            return network_pattern(address)
+    return "|".join(re2_literal(form.lower()) for form in _ipv4_forms(address))
+
+
+def user_pattern(user: str) -> str:
+    r"""Return a regular expression for a user in lower case. `alice` also is `HOST\alice` and `alice@example.org`."""
+    name = r"\\+".join(map(re2_literal, re.split(r"\\+", user.lower())))
+    return name if "\\" in user or "@" in user else rf"(?s)(?:.*\\)?{name}(?:@.*)?"
 
 
 def escaped_text(text: str) -> str:
@@ -182,20 +200,14 @@ def escaped_text(text: str) -> str:
 
 def needed_texts(wanted: AlertFilter) -> list[bytes]:
     """Return ASCII texts in lower case that the JSON line of every match contains, in any letter case."""
-    texts = (wanted.text, wanted.address, wanted.user, wanted.rule, wanted.rule_group)
+    address = "" if ":" in wanted.address else wanted.address  # IPv6 has many spellings
+    texts = (*wanted.text.split("\\"), *wanted.user.split("\\"), address, wanted.rule, wanted.rule_group)
     return [escaped_text(text).lower().encode() for text in texts if text and text.isascii()]
 
 
-def _joined(parts: Sequence[Statement], word: str) -> Statement:
-    text = word.join(part.text for part in parts)
-    return Statement(f"({text})", tuple(value for part in parts for value in part.values))
-
-
-def _condition(condition: Condition, kind: Kind) -> Statement:
-    if isinstance(condition, Clause):
-        return _clause(condition, kind)
-    word = " AND " if isinstance(condition, AndCondition) else " OR "
-    return _joined([_condition(part, kind) for part in condition.parts], word)
+def is_column(field: str, kind: Kind) -> bool:
+    """Return True for a field that the history has under a name of its own, and False for any other member."""
+    return field in (_EVENT_COLUMNS if kind == "events" else _COLUMNS)
 
 
 def _value_of(field: str, kind: Kind) -> tuple[Statement, bool]:
@@ -213,27 +225,19 @@ def _value_of(field: str, kind: Kind) -> tuple[Statement, bool]:
     return Statement(_TEXTS.format(source), (path, f"{path}[*]", path)), True
 
 
-def _clause(clause: Clause, kind: Kind) -> Statement:
-    value, is_list = _value_of(clause.field, kind)
+def _sql_field(kind: Kind, field: str) -> SqlField:
+    value, is_list = _value_of(field, kind)
+    if field == "timestamp":
+        return SqlField(text="(record ->> '$.timestamp')", number=_STORED_NUMBERS[field])
+    if not is_list:
+        return SqlField(text=value.text, number=_STORED_NUMBERS.get(field, ""))
+    column = _FIRST_MEMBERS.get(field)
+    return SqlField(text="e", elements=value, shortcut=partial(_column_contains, column) if column else None)
 
-    def some(test: str, *values: Any, negation: str = "") -> Statement:
-        of_list = f"list_bool_or(list_transform({value.text}, lambda x: {test.format('x')}))"
-        text = of_list if is_list else test.format(value.text)
-        return Statement(f"{negation}coalesce({text}, false)", value.values + values)
 
-    text, number = engine_text(clause.value), number_of(clause.value)
-    if text == "null" and clause.op in ("=", "!="):
-        return some("{0} IS NOT NULL", negation="NOT " if clause.op == "=" else "")
-    if clause.op == "!=":
-        return _joined([some("{0} IS NOT NULL"), some(_TESTS["="], text, negation="NOT ")], " AND ")
-    if number is not None and clause.op in _NUMBER_TESTS:
-        return some(_NUMBER_TESTS[clause.op], number)
-    exact = some(_TESTS[clause.op], text)
-    if (
-        (column := _FIRST_MEMBERS.get(clause.field))
-        and clause.op in ("=", "~")
-        and escaped_text(text) == text
-    ):
-        # The column excludes most records without their JSON.
-        return _joined([Statement(_TESTS["~"].format(f'"{column}"'), (text,)), exact], " AND ")
-    return exact
+def _column_contains(column: str, check: Check) -> Statement | None:
+    """Return a test of the column that copies a member. It excludes most records without their JSON."""
+    text = check.wanted[0]
+    if check.op in ("=", "~") and escaped_text(text) == text:
+        return Statement(f'contains(lower("{column}"), ?)', (text,))
+    return None

@@ -6,13 +6,7 @@ import re
 from typing import Any
 
 from garrison.history.columns import CHOSEN, COPIED, HASHES, RELATED
-
-_NUMBER = re.compile(r"-?\d{1,18}(?:\.\d{1,18})?", re.ASCII)
-
-
-def number_of(text: str) -> float | None:
-    """Return the value of a decimal number; None for any other text."""
-    return float(text) if _NUMBER.fullmatch(text) else None
+from garrison.query.evaluator import plain_text
 
 
 def texts_of(alert: Any, field: str) -> list[str]:
@@ -38,8 +32,4 @@ def _texts_at(alert: Any, field: str) -> list[str]:
             return []
         alert = alert.get(name)
     found = alert if isinstance(alert, list) else [alert]
-    return [_text(each) for each in found if each is not None and not isinstance(each, dict | list)]
-
-
-def _text(value: Any) -> str:
-    return str(value).lower() if isinstance(value, bool) else str(value)
+    return [plain_text(each) for each in found if each is not None and not isinstance(each, dict | list)]

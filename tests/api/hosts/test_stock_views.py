@@ -7,8 +7,8 @@ from pathlib import Path
 
 from garrison.api.hosts.kinds import KINDS
 from garrison.api.hosts.stock_routes import stock_host_routes
-from garrison.ground.query import MAX_DEPTH
 from garrison.hosts import tables
+from garrison.query.syntax import MAX_DEPTH
 from tests.api.hosts.lab import HostApi, day, host_api
 from tests.api.test_nodes import failed
 from tests.hosts.lab import row_event

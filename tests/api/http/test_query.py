@@ -9,10 +9,19 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.api.http import query, query_match
+from garrison.api.http import query
 from garrison.api.http.errors import ApiError
-from garrison.api.http.query import FieldKind
-from garrison.ground.query import AndCondition, Clause, Condition, OrCondition
+from garrison.query.checks import FieldKind
+from garrison.query.evaluator import item_test
+from garrison.query.syntax import (
+    ARRAY_LIST,
+    DATABASE_LIST,
+    AndCondition,
+    Clause,
+    Condition,
+    Dialect,
+    OrCondition,
+)
 
 AT = datetime(2026, 3, 10, 12, tzinfo=UTC)
 FIELDS = {
@@ -34,8 +43,14 @@ ITEM: dict[str, Any] = {
 
 
 def asked(text: str, item: dict[str, Any] = ITEM, *, is_database: bool = True) -> bool:
-    node = query.parse(text, is_database=is_database)
-    return query_match.item_test(node, FIELDS, is_database=is_database, at=AT)(item.get)
+    dialect = DATABASE_LIST if is_database else ARRAY_LIST
+    return matches(query.parse(text, dialect), item, dialect)
+
+
+def matches(node: Condition, item: dict[str, Any], dialect: Dialect) -> bool:
+    return item_test(node, query.checks_for(FIELDS, dialect, AT), lambda name: lambda row: row.get(name))(
+        item
+    )
 
 
 @pytest.mark.parametrize(
@@ -119,6 +134,13 @@ def test_array_lists(text: str, wanted: bool) -> None:
         ("nothing=x", True, 1408),
         ("nothing=x", False, 1408),
         ("group<x", True, 1409),
+        ("id>=4", True, 1409),
+        ("id<=4", True, 1409),
+        ("name==x", True, 1409),
+        ("name!~x", True, 1409),
+        ("id>=4", False, 1407),
+        ("name=x AND id=4", True, 1407),
+        ("name=x or id=4", False, 1407),
         ("lastKeepAlive<soon", True, 1412),
         ("lastKeepAlive<2026-13-40", True, 1412),
         ("na%me=x", True, 1407),
@@ -155,7 +177,7 @@ def written(node: Condition) -> str:
 
 @given(trees)
 def test_written_queries_are_read_back(node: Condition) -> None:
-    assert query.parse(written(node), is_database=True) == node
+    assert query.parse(written(node), DATABASE_LIST) == node
 
 
 rows = st.fixed_dictionaries({"name": st.one_of(st.none(), values), "os.name": values})
@@ -192,7 +214,7 @@ def plainly(node: Condition, row: dict[str, Any]) -> bool:
 
 @given(texts, rows)
 def test_the_evaluator_agrees_with_a_plain_one(node: Condition, row: dict[str, Any]) -> None:
-    assert query_match.item_test(node, FIELDS, is_database=True, at=AT)(row.get) is plainly(node, row)
+    assert matches(node, row, DATABASE_LIST) is plainly(node, row)
 
 
 @given(st.text(max_size=200), st.booleans())

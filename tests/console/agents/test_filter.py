@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from garrison.api.http import query as api_query
 from garrison.console.agents.filter import NAMES, filter_of
 from garrison.console.visit import FormFields
+from garrison.query.syntax import DATABASE_LIST, clauses
 
 
 def seen(**given: str) -> tuple[dict[str, str], str, str]:
@@ -78,10 +79,8 @@ def test_fields_and_line_ask_for_the_same(parts: list[str], sign: str) -> None:
     again = filter_of(FormFields(found.address))
     assert (again.fields, again.line) == (found.fields, found.line)
     if text:
-        both = [api_query.parse(each, is_database=True) for each in (text, found.line)]
-        assert {repr(each) for each in api_query.clauses(both[0])} == {
-            repr(each) for each in api_query.clauses(both[1])
-        }
+        both = [api_query.parse(each, DATABASE_LIST) for each in (text, found.line)]
+        assert {repr(each) for each in clauses(both[0])} == {repr(each) for each in clauses(both[1])}
 
 
 @given(st.text(max_size=30), st.sampled_from(sorted(NAMES)))

@@ -103,7 +103,7 @@ def test_a_row_tells_all_of_an_alert_and_leads_on(tmp_path: Path) -> None:
         assert "/alerts?level=7&rule=5712" in there
         assert "/alerts?level=7&q=rule.id%21%3D5712" in there
         assert "/alerts?level=7&q=data.srcip%3D203.0.113.9" in there
-        assert not [each for each in there if "data.odd" in each]  # a value that a query cannot hold
+        assert "/alerts?level=7&q=data.odd%3D%27a%3Bb%27" in there
 
     on_page(tmp_path, work)
 

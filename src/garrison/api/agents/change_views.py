@@ -10,7 +10,7 @@ from garrison.api.agents import filters, items
 from garrison.api.agents.bulk_changes import change_each, recorded
 from garrison.api.agents.items import AgentRow
 from garrison.api.agents.views import facts_of, find_row, key_text, selected
-from garrison.api.http import envelope, query, query_match
+from garrison.api.http import envelope, query
 from garrison.api.http.codes import REGISTRY_CODES
 from garrison.api.http.envelope import Failures, result_texts
 from garrison.api.http.errors import failure, malformed
@@ -20,6 +20,8 @@ from garrison.api.security.rights import Facts
 from garrison.cluster.questions.agents import AddAgent, RemoveAgent
 from garrison.cluster.questions.groups import AssignGroup, UnassignGroup
 from garrison.ground.errors import Refused
+from garrison.query.evaluator import item_test
+from garrison.query.syntax import DATABASE_LIST
 
 Answer = dict[str, Any]
 
@@ -112,9 +114,9 @@ def _conditions(call: Call) -> Callable[[AgentRow], bool] | None:
     is_wanted = filters.row_filter(call.values, call.at)
     if not call["q"]:
         return is_wanted
-    node = query.parse(call["q"], is_database=True)
-    test = query_match.item_test(node, items.FIELDS, is_database=True, at=call.at)
-    return lambda row: (is_wanted is None or is_wanted(row)) and test(lambda name: items.read(row, name))
+    check_of = query.checks_for(items.FIELDS, DATABASE_LIST, call.at)
+    test = item_test(query.parse(call["q"], DATABASE_LIST), check_of, items.SHAPE.get)
+    return lambda row: (is_wanted is None or is_wanted(row)) and test(row)
 
 
 # -- groups -----------------------------------------------------------------------------------------------------

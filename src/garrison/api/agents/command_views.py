@@ -16,7 +16,7 @@ from garrison.api.agents.views import all_rows, facts_of, required_row, selected
 from garrison.api.http import envelope
 from garrison.api.http.envelope import Failures, result_texts
 from garrison.api.http.errors import ApiError, failure, malformed
-from garrison.api.http.formats import moment, version_of
+from garrison.api.http.formats import moment
 from garrison.api.http.routes import Call
 from garrison.api.nodes.statistics import DAEMONS, agent_metrics
 from garrison.api.ports import Api
@@ -33,6 +33,7 @@ from garrison.cluster.questions.agents import (
 )
 from garrison.ground.batches import batched
 from garrison.ground.errors import FabricError, Refused
+from garrison.query.checks import version_of
 
 Answer = dict[str, Any]
 

@@ -10,6 +10,7 @@ from garrison.api.agents.items import NOT_SYNCED, SHAPE, STATES, SYNCED, AgentRo
 from garrison.api.http import formats
 from garrison.api.http.listing import picked, where
 from garrison.api.http.parameters import Parameter, Values
+from garrison.query.checks import version_of
 
 
 def _filter(name: str, form: formats.ValueFormat) -> Parameter:
@@ -87,6 +88,6 @@ def _last_seen(row: AgentRow) -> float:
 def _equals(name: str, text: str) -> Callable[[Any], bool]:
     if name == "group":
         return lambda found: text in (found or ())
-    if name == "version" and (wanted := formats.version_of(text)) is not None:
-        return lambda found: formats.version_of(found or "") == wanted
+    if name == "version" and (wanted := version_of(text)) is not None:
+        return lambda found: version_of(found or "") == wanted
     return lambda found: bool(found == text)

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import ipaddress
+from dataclasses import replace
 from datetime import UTC, datetime
 
 from garrison.api.http import formats, query
 from garrison.api.http.errors import failure
 from garrison.api.http.parameters import Parameter, Values
-from garrison.ground.query import Condition
 from garrison.history.segments import Kind
-from garrison.search.messages import FIELD, MAX_DEPTH, MAX_FIELDS, AlertFilter, is_deeper
+from garrison.query.checks import parse_record_query
+from garrison.query.syntax import FIELD, SEARCH, Condition
+from garrison.search.messages import MAX_DEPTH, MAX_FIELDS, AlertFilter, is_deeper
 
 MOMENT = formats.form("moment", r"[0-9]{1,9}[smhdw]?|[0-9]{4}-[0-9]{2}-[0-9]{2}[0-9T:.+\-Z ]*", 40)
 TEXT = formats.form("text", r"[^\x00]+", 1024)
@@ -19,6 +21,7 @@ LAST_DAY = "24h"
 MAX_LEVEL = 16
 """The rule language fixes the highest level."""
 
+QUERY = Parameter(name="q", form=formats.QUERY, default="", about="a query: name=lib* AND NOT size>=1000")
 TIMES = (
     Parameter(
         name="since", form=MOMENT, default=LAST_DAY, about="an ISO time, or how long ago: 15m, 24h, 7d"
@@ -34,13 +37,7 @@ FILTERS = (
     Parameter(name="user", form=TEXT, default="", about="a user name, as actor or target"),
     Parameter(name="node", form=formats.NAMES, default="", about="only alerts of this node"),
     Parameter(name="text", form=TEXT, default="", about="text in any part of the alert, in any letter case"),
-    Parameter(
-        name="q",
-        form=formats.QUERY,
-        documented=formats.QUERY_TOLD,
-        default="",
-        about="a query over any members: data.srcip=10.0.0.7",
-    ),
+    replace(QUERY, about="a query over any members: rule.level>=10 AND NOT data.srcip=10.0.0.0/8"),
 )
 
 
@@ -76,7 +73,8 @@ def address_of(text: str) -> str:
             ipaddress.ip_address(address)
     except ValueError as error:
         raise failure(
-            1307, "address: write one IP address, such as 192.0.2.7; use 'text' for a part of one"
+            1307,
+            "address: write one IP address, such as 192.0.2.7; for a network use the query related.ip=192.0.2.0/24",
         ) from error
     return address
 
@@ -97,7 +95,8 @@ def moment_of(text: str, name: str, at: datetime) -> float:
 
 def condition_of(text: str) -> Condition | None:
     """The conditions of a query with parentheses; it may name any member of an alert."""
-    condition = query.parse(text, is_database=True) if text else None
+    with query.numbered_errors(SEARCH):
+        condition = parse_record_query(text) if text else None
     if is_deeper(condition, MAX_DEPTH):
         raise failure(1407, f"the query has more than {MAX_DEPTH} levels of conditions")
     return condition

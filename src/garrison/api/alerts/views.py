@@ -57,12 +57,11 @@ async def find(kind: Kind, call: Call, api: Api) -> dict[str, Any]:
     offset, limit = call["offset"], call["limit"]
     if offset + limit > MAX_HITS:
         raise failure(2003, f"offset: pages end at {MAX_HITS} {kind}; ask for an earlier time with 'until'")
-    search = search_of(call, api)
-    page, total = await search.page(await _wanted(kind, call, api), offset, limit)
-    result = envelope.list_result(
-        [_item(row) for row in page], None, result_texts(kind, "were returned"), total
-    )
-    result["data"] |= _node_results(search)
+    search, wanted = search_of(call, api), await _wanted(kind, call, api)
+    page, total = await search.page(wanted, offset, limit)
+    items = [_item(row) for row in page]
+    result = envelope.list_result(items, None, result_texts(kind, "were returned"), total)
+    result["data"] |= _node_results(search) | {"hints": await search.hints(wanted, records=items)}
     if not result["data"]["is_complete"]:
         result["message"] = f"Some {kind} are missing: the member 'nodes' says why"
     return result
@@ -71,7 +70,8 @@ async def find(kind: Kind, call: Call, api: Api) -> dict[str, Any]:
 async def count(kind: Kind, call: Call, api: Api) -> dict[str, Any]:
     """The most frequent values of some fields."""
     search, fields = search_of(call, api), tuple(call["by"].split(","))
-    found = await search.gather(CountValues(filter=await _wanted(kind, call, api), by=fields), CountedValues)
+    wanted = await _wanted(kind, call, api)
+    found = await search.gather(CountValues(filter=wanted, by=fields), CountedValues)
     top = merge.top_values(list(found.values()), call["limit"])
     groups = [
         {
@@ -83,7 +83,8 @@ async def count(kind: Kind, call: Call, api: Api) -> dict[str, Any]:
         for each in top.groups
     ]
     data = {"by": fields, "groups": groups, "has_more": top.has_more, "is_exact": top.is_exact}
-    return envelope.data_result(data | _node_results(search))
+    hints = await search.hints(wanted, merge.empty_fields(fields, top))
+    return envelope.data_result(data | _node_results(search) | {"hints": hints})
 
 
 async def export(kind: Kind, call: Call, api: Api) -> ApiReply:

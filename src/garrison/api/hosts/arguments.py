@@ -15,6 +15,7 @@ from garrison.api.http.parameters import Parameter
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.hosts.schema import SECOND, agent_number, agent_text
+from garrison.query.syntax import SEARCH, Dialect
 
 _TIME = formats.form("moment", f"now|{alert_filter.MOMENT.pattern.pattern}", alert_filter.MOMENT.maximum)
 
@@ -52,11 +53,13 @@ def readable_agents(call: Call, api: Api, action: str, failures: Failures) -> li
     return [agent_number(row.agent.id) for row in selected(call, api, action, given, failures)]
 
 
-def selection_of(call: Call, kind: HostKind, agents: Sequence[int] | None) -> RowSelection:
-    """Return the rows that pass `as_of`, `q` and `search`. Errors 1407, 1408, 1412."""
+def selection_of(
+    call: Call, kind: HostKind, agents: Sequence[int] | None, dialect: Dialect = SEARCH
+) -> RowSelection:
+    """Return the rows that pass `as_of`, `q` and `search`. Errors 1407 to 1409, 1412."""
     selection = RowSelection(kind, agents, moment_in(call, "as_of"))
     if text := call.values.get("q"):
-        selection.require(query.parse(text, is_database=True), call.at)
+        selection.require(query.parse(text, dialect), call.at, dialect)
     if text := call.values.get("search"):
         selection.require_text(text, (each for each in kind.fields.values() if each is not AGENT))
     return selection

@@ -8,12 +8,11 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from garrison.api.hosts.kinds import HostField, HostKind
-from garrison.api.http.query import FieldKind
-from garrison.api.http.query_match import date_comparison, field_kind, number_of
-from garrison.ground.query import AndCondition, Clause, Condition
+from garrison.api.http.query import checks_for
 from garrison.hosts.tables import Cell
-
-_WHOLE = re.compile(r"-?[0-9]{1,19}")
+from garrison.query.checks import FieldKind
+from garrison.query.sql import SQLITE, SqlField, Statement, sql_condition
+from garrison.query.syntax import DATABASE_LIST, AndCondition, Condition, Dialect
 
 
 @dataclass(slots=True)
@@ -32,10 +31,17 @@ class RowSelection:
         self.values[name] = value
         return f":{name}"
 
-    def require(self, condition: Condition, at: datetime) -> None:
-        """Keep the rows that match a query; `at` is the present time. Errors 1408, 1412."""
-        parts = condition.parts if isinstance(condition, AndCondition) else (condition,)
-        self.conditions += [self._sql(part, at) for part in parts]
+    def require(self, condition: Condition, at: datetime, dialect: Dialect = DATABASE_LIST) -> None:
+        """Keep the rows that match a query; `at` is the present time. Errors 1407, 1408, 1412."""
+        check_of = checks_for(self.kind.types, dialect, at)
+        for part in condition.parts if isinstance(condition, AndCondition) else (condition,):
+            text, values = sql_condition(
+                part, check_of, lambda name: _sql_field(self.kind.fields[name], dialect), SQLITE
+            )
+            first, *rest = text.split("?")
+            self.conditions.append(
+                first + "".join(self.bind(value) + piece for value, piece in zip(values, rest, strict=True))
+            )
 
     def require_text(self, search: str, fields: Iterable[HostField]) -> None:
         """Keep the rows with the text in one of the fields; with a leading `-` the other rows."""
@@ -55,37 +61,14 @@ class RowSelection:
         pattern = "%".join(re.sub("[%_!]", r"!\g<0>", part) for part in parts)
         return f"LIKE {self.bind(pattern)} ESCAPE '!'"
 
-    def _sql(self, condition: Condition, at: datetime) -> str:
-        if isinstance(condition, Clause):
-            field_kind(condition, self.kind.types)
-            compared = self.kind.fields[condition.field]
-            if condition.value == "null" and condition.op in ("=", "!="):
-                return "NOT " * (condition.op == "=") + _of_any_element(
-                    compared, f"{compared.sql} IS NOT NULL"
-                )
-            return _of_any_element(compared, self._comparison(compared, condition, at))
-        # The stack of SQLite's parser has 100 places. A nested part takes the fewest when it comes first.
-        parts = sorted((self._sql(part, at) for part in condition.parts), key=_depth, reverse=True)
-        return f"({(' AND ' if isinstance(condition, AndCondition) else ' OR ').join(parts)})"
 
-    def _comparison(self, compared: HostField, clause: Clause, at: datetime) -> str:
-        if clause.op == "~":
-            return f"{compared.shown} {self.like(['', clause.value, ''])}"
-        if compared.kind is FieldKind.DATE:
-            op, seconds = date_comparison(clause, at)
-            return f"{compared.sql} {op} {self.bind(seconds)}"
-        if compared.kind is FieldKind.NUMBER and (number := _number(clause.value)) is not None:
-            return f"{compared.sql} {clause.op} {self.bind(number)}"
-        return f"CAST({compared.sql} AS TEXT) {clause.op} {self.bind(clause.value)} COLLATE NOCASE"
-
-
-def _depth(sql: str) -> int:
-    return len(sql) - len(sql.lstrip("("))
-
-
-def _number(text: str) -> float | None:
-    """Whole numbers stay exact, because inodes use all 64 bits."""
-    return int(text) if _WHOLE.fullmatch(text) and abs(int(text)) < 1 << 63 else number_of(text)
+def _sql_field(compared: HostField, dialect: Dialect) -> SqlField:
+    return SqlField(
+        text=compared.shown,
+        number=compared.sql if compared.kind in (FieldKind.NUMBER, FieldKind.DATE) else "",
+        elements=Statement(compared.within) if compared.within else None,
+        is_joined=not dialect.is_extended,
+    )
 
 
 def _of_any_element(compared: HostField, test: str) -> str:

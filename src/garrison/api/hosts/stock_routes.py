@@ -17,9 +17,9 @@ from garrison.api.hosts.kinds import KINDS, HostField, HostKind
 from garrison.api.hosts.stock_views import HASHES, StockList, clear, last_scan, list_rows
 from garrison.api.http import formats
 from garrison.api.http.parameters import Parameter, flag, listing
-from garrison.api.http.query import FieldKind
 from garrison.api.http.routes import Route, route
 from garrison.hosts.schema import CHECKSUM
+from garrison.query.checks import FieldKind
 
 _INVENTORY = {
     "os": "os.name architecture os.version version release",

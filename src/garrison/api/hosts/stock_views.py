@@ -14,17 +14,18 @@ from garrison.api.hosts.arguments import readable_agents, selection_of, start_in
 from garrison.api.hosts.kinds import HostKind
 from garrison.api.hosts.pages_load import changed_span, row_page, with_changes
 from garrison.api.hosts.rows_load import SelectedRows, demand_kept
-from garrison.api.http import envelope, formats
+from garrison.api.http import envelope
 from garrison.api.http.envelope import Failures, result_texts
 from garrison.api.http.errors import failure
 from garrison.api.http.listing import check_select
 from garrison.api.http.parameters import Parameter, list_options
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.ground.query import Clause, Condition, OrCondition
 from garrison.ground.questions import Document
 from garrison.hosts.reader_load import HostReader
 from garrison.hosts.schema import agent_number, agent_text, time_of
+from garrison.query.checks import version_of
+from garrison.query.syntax import DATABASE_LIST, Clause, Condition, OrCondition
 
 HASHES = ("md5", "sha1", "sha256")
 FIRST_WITH_SYNCHRONIZATION = (3, 12)
@@ -60,7 +61,7 @@ def _list_rows(listed: StockList, call: Call, api: Api, hosts: HostReader) -> An
     if (since := start_in(call, "changes_since", "as_of")) is not None:
         demand_kept(hosts, since)
         kind = with_changes(kind, since)
-    selection = selection_of(call, kind, readable_agents(call, api, kind.action, failures))
+    selection = selection_of(call, kind, readable_agents(call, api, kind.action, failures), DATABASE_LIST)
     for name in (*(each.name for each in listed.filters), "policy_id"):
         if (value := call.values.get(name)) is not None and (condition := _filter(name, str(value))):
             selection.require(condition, call.at)
@@ -129,7 +130,7 @@ async def clear(kind: HostKind, action: str, call: Call, api: Api) -> Answer:
     for row in await api.thread_pool(
         lambda: list(selected(call, api, action, () if is_for_all else given, failures))
     ):
-        version = formats.version_of(row.status.version or "")
+        version = version_of(row.status.version or "")
         if kind.name != "files" or (version is not None and version < FIRST_WITH_SYNCHRONIZATION):
             cleared.append(row.agent.id)
         elif not is_for_all:  # the agent would send its files again at the next integrity check

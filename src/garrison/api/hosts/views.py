@@ -11,7 +11,7 @@ from functools import partial
 from garrison.api.agents.items import AgentRow
 from garrison.api.agents.routes import AGENT, AGENTS
 from garrison.api.agents.views import Answer, required_row
-from garrison.api.alerts.filter import TEXT
+from garrison.api.alerts.filter import QUERY, TEXT
 from garrison.api.hosts import kinds
 from garrison.api.hosts.arguments import (
     AS_OF,
@@ -31,7 +31,7 @@ from garrison.api.http import envelope, formats
 from garrison.api.http.envelope import Failures, result_texts
 from garrison.api.http.errors import failure
 from garrison.api.http.listing import ListOptions, ListPage
-from garrison.api.http.parameters import LIMIT, OFFSET, SEARCH, Parameter, Q, list_options, listing
+from garrison.api.http.parameters import LIMIT, OFFSET, SEARCH, Parameter, list_options, listing
 from garrison.api.http.routes import Call, Route, route
 from garrison.api.ports import Api
 from garrison.ground.questions import Document
@@ -61,12 +61,12 @@ def host_routes() -> list[Route]:
     other = Parameter(name="other", form=formats.AGENT_ID, about="compare with this agent")
     by = Parameter(name="by", form=formats.FIELD, is_list=True, about="the counted fields")
     order = Parameter(name="order", choices=("rare", "common"), default="rare")
-    rows, page = (kind, match, AS_OF), (OFFSET, LIMIT, SEARCH, Q)
+    rows, page = (kind, match, AS_OF), (OFFSET, LIMIT, SEARCH, QUERY)
     table: tuple[tuple[str, str, View, tuple[Parameter, ...]], ...] = (
-        ("", "search all hosts", _search, (*rows, AGENTS, *listing("distinct"))),
+        ("", "search all hosts", _search, (*rows, AGENTS, *listing("distinct q"), QUERY)),
         ("/values", "values by their number of hosts", _values, (*rows, AGENTS, by, order, *page)),
         ("/{agent_id}", "summary of a host", _summary, (AS_OF,)),
-        ("/{agent_id}/items", "rows of a host", _items, (*rows, *listing())),
+        ("/{agent_id}/items", "rows of a host", _items, (*rows, *listing("q"), QUERY)),
         ("/{agent_id}/changes", "changes of a host, newest first", _changes, span),
         ("/{agent_id}/diff", "differences between two moments or hosts", _diff, (*span, other)),
         ("/{agent_id}/moment", "activity on a host", _moment, (time_parameter("at", "the moment"), LIMIT)),

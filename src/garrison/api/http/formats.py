@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from functools import lru_cache
 from typing import Any
 
 _WORDY = r"\w,\-.+\s:"
@@ -108,10 +107,3 @@ def seconds_of(timeframe: str) -> int:
 def moment(at: float) -> str | None:
     """Format seconds since 1970 as `2026-03-01T08:15:30+00:00`; None for 0."""
     return datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%dT%H:%M:%S+00:00") if at else None
-
-
-@lru_cache(maxsize=4096)
-def version_of(text: str) -> tuple[int, ...] | None:
-    """The number parts of `4.14.7`, `v4.14.7` or `Wazuh v4.14.7`; None when there are none."""
-    found = re.search(r"([0-9]{1,9})(?:\.([0-9]{1,9}))?(?:\.([0-9]{1,9}))?", text)
-    return None if found is None else tuple(int(part) for part in found.groups() if part is not None)

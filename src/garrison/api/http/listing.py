@@ -17,11 +17,12 @@ from itertools import compress
 from operator import not_
 from typing import Any, Generic, TypeVar
 
-from garrison.api.http import query, query_match
+from garrison.api.http import query
 from garrison.api.http.errors import failure
-from garrison.api.http.formats import version_of
-from garrison.api.http.query import FieldKind, Fields
-from garrison.ground.query import AndCondition, Clause, Condition
+from garrison.api.http.query import Fields
+from garrison.query.checks import FieldKind, number_of, version_of
+from garrison.query.evaluator import item_test, value_test
+from garrison.query.syntax import ARRAY_LIST, DATABASE_LIST, AndCondition, Clause, Condition, Dialect
 
 T = TypeVar("T")
 V = TypeVar("V")
@@ -66,6 +67,11 @@ class ListShape(Generic[T]):
 
     getter: Callable[[str], Callable[[T], Any]] | None = None
     """A faster way than `read` to get a field for comparisons."""
+
+    @property
+    def dialect(self) -> Dialect:
+        """The dialect of the list's queries."""
+        return DATABASE_LIST if self.is_database else ARRAY_LIST
 
     def get(self, name: str) -> Callable[[T], Any]:
         """The function that reads a field for comparisons."""
@@ -172,7 +178,7 @@ def list_page(items: Sequence[T], options: ListOptions, shape: ListShape[T], at:
 def matching(items: Sequence[T], options: ListOptions, shape: ListShape[T], at: datetime) -> Sequence[T]:
     """The items that match `q` and `search`."""
     if options.q:
-        node = query.parse(options.q, is_database=shape.is_database)
+        node = query.parse(options.q, shape.dialect)
         for part in node.parts if isinstance(node, AndCondition) else (node,):
             items = _passing(items, part, shape, at)
     if options.search:
@@ -184,11 +190,10 @@ def _passing(items: Sequence[T], node: Condition, shape: ListShape[T], at: datet
     """The items that match the node of the query."""
     if (found := _rows_by_number(items, node, shape)) is not None:
         return found
+    check_of = query.checks_for(shape.fields, shape.dialect, at)
     if isinstance(node, Clause):
-        test = query_match.value_test(node, shape.fields, is_database=shape.is_database, at=at)
-        return where(items, node.field, test, shape)
-    test = query_match.item_test(node, shape.fields, is_database=shape.is_database, at=at, getter=shape.get)
-    return picked(items, map(test, items))
+        return where(items, node.field, value_test(check_of(node)), shape)
+    return picked(items, map(item_test(node, check_of, shape.get), items))
 
 
 def where(items: Sequence[T], name: str, test: Callable[[Any], bool], shape: ListShape[T]) -> Sequence[T]:
@@ -207,7 +212,7 @@ def _rows_by_number(items: Sequence[T], node: Condition, shape: ListShape[T]) ->
     """Fast path for comparisons with the number by which the items are ordered; None for any other node."""
     if not shape.is_database or not isinstance(node, Clause) or node.field != shape.ident:
         return None
-    wanted = query_match.number_of(node.value)
+    wanted = number_of(node.value)
     if wanted is None or node.op == "~" or shape.fields[node.field] is not FieldKind.NUMBER:
         return None
 
@@ -304,7 +309,7 @@ def _key(value: Any, kind: FieldKind) -> tuple[int, float, str, tuple[int, ...]]
     if isinstance(value, bool | int | float):
         return (1, float(value), "", ())
     text = ",".join(map(str, value)) if isinstance(value, list | tuple) else str(value)
-    number = query_match.number_of(text) if kind is FieldKind.NUMBER else None
+    number = number_of(text) if kind is FieldKind.NUMBER else None
     return (1, number, "", ()) if number is not None else (2, 0.0, text.lower(), ())
 
 

@@ -1,42 +1,47 @@
-"""The parameter `q`: its two dialects and the types of its fields. Pure.
-
-One parser serves two dialects. *Database* lists ignore letter case, allow nested parentheses, and know null, dates,
-versions and numbers by column. *Array* lists compare plain text: an OR of AND-groups, and letter case counts.
-Source: spec/api.md 1.7.
-"""
+"""The parameter `q` of a list: the types of its fields, and the numbers of its errors. Pure. Source: spec/api.md 1.7."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from enum import Enum
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from datetime import datetime
 
 from garrison.api.http.errors import failure
-from garrison.ground.query import Clause, Condition, QueryError, parse_query
-
-
-class FieldKind(Enum):
-    """The type of a field for comparisons."""
-
-    TEXT = "text"
-    NUMBER = "number"
-    DATE = "date"
-    VERSION = "version"
-    MANY = "many"
-
+from garrison.query.checks import Check, DateError, FieldKind, check_of
+from garrison.query.syntax import Clause, Condition, Dialect, OperatorError, QueryError, parse_query
 
 Fields = Mapping[str, FieldKind]
 
 
-def parse(text: str, *, is_database: bool) -> Condition:
-    """Parse a query; error 1407."""
+@contextmanager
+def numbered_errors(dialect: Dialect) -> Iterator[None]:
+    """Convert a `QueryError` into error 1407, 1409 or 1412. The array lists of 4.x know only the first."""
     try:
-        return parse_query(text, may_nest=is_database)
+        yield
     except QueryError as error:
-        raise failure(1407, str(error)) from error
+        is_operator = isinstance(error, OperatorError) and not dialect.is_plain_text
+        raise failure(
+            1409 if is_operator else 1412 if isinstance(error, DateError) else 1407, str(error)
+        ) from error
 
 
-def clauses(node: Condition) -> list[Clause]:
-    """All clauses of the tree, from left to right."""
-    if isinstance(node, Clause):
-        return [node]
-    return [clause for part in node.parts for clause in clauses(part)]
+def parse(text: str, dialect: Dialect) -> Condition:
+    """Return the tree of a query. Errors 1407, 1409."""
+    with numbered_errors(dialect):
+        return parse_query(text, dialect)
+
+
+def checks_for(fields: Fields, dialect: Dialect, at: datetime) -> Callable[[Clause], Check]:
+    """Return the function that gives a clause its meaning in a list; it raises errors 1407 to 1409, and 1412.
+
+    `at` is the present time.
+    """
+
+    def check(clause: Clause) -> Check:
+        if clause.field not in fields:
+            known = ", ".join(sorted(fields))
+            raise failure(1408, f"the list has no field '{clause.field[:60]}'; it has {known}")
+        with numbered_errors(dialect):
+            return check_of(clause, fields[clause.field], dialect, at)
+
+    return check

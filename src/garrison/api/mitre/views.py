@@ -7,11 +7,11 @@ from functools import partial
 from garrison.api.http import envelope, formats
 from garrison.api.http.listing import ListShape, list_page
 from garrison.api.http.parameters import Parameter, list_options, listing
-from garrison.api.http.query import FieldKind
 from garrison.api.http.routes import Call, Route, route
 from garrison.api.mitre.catalog_load import attack_catalog
 from garrison.api.ports import Api
 from garrison.ground.questions import Document
+from garrison.query.checks import FieldKind
 
 _REFERENCE = "id source external_id url description"
 _OBJECT = f"{_REFERENCE} name created_time modified_time references"

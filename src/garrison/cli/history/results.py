@@ -61,6 +61,7 @@ class RecordPage(ClusterResult, frozen=True):
 
     affected_items: list[Document]
     total_affected_items: int
+    hints: tuple[str, ...] = ()
 
 
 class CountRow(Struct, frozen=True):
@@ -79,6 +80,7 @@ class CountTable(ClusterResult, frozen=True):
     groups: list[CountRow]
     has_more: bool
     is_exact: bool
+    hints: tuple[str, ...] = ()
 
 
 def record_cells(record: Document, kind: str) -> list[str]:

@@ -28,13 +28,14 @@ from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import add_json_option, print_error, print_table
 from garrison.cluster.control.client import ask, print_json
 from garrison.ground.errors import FabricError, GarrisonError, Refused
+from garrison.ground.log import printable
 from garrison.ground.questions import convert
 from garrison.history.segments import time_text
 from garrison.search.cluster_client import ClusterSearch
 from garrison.search.cluster_serve import REPLY_WITHIN_S, ListSearchedNodes, SearchNode, result_of
 from garrison.search.export_client import FORMATS, export
 from garrison.search.lines import alert_of
-from garrison.search.merge import top_values
+from garrison.search.merge import empty_fields, top_values
 from garrison.search.messages import (
     MAX_LINES,
     AlertFilter,
@@ -127,6 +128,8 @@ def _search(options: argparse.Namespace) -> list[str]:
         shown = f"{len(result.affected_items)} of {result.total_affected_items} {wanted.kind}"
         print(f"{shown} since {time_text(wanted.since * 1000)}", file=sys.stderr)
     sys.stdout.flush()
+    for hint in result.hints if isinstance(result, CountTable | RecordPage) else ():
+        print(f"HINT: {printable(hint, None)}", file=sys.stderr)
     return result.faults()
 
 
@@ -148,12 +151,13 @@ async def _through_socket(
             CountRow(each.values, each.count, time_text(each.first_ms), time_text(each.last_ms))
             for each in top.groups
         ]
-        return CountTable(search.outcomes, request.by, rows, top.has_more, top.is_exact)
+        hints = await search.hints(wanted, empty_fields(request.by, top))
+        return CountTable(search.outcomes, request.by, rows, top.has_more, top.is_exact, tuple(hints))
     page, total = await search.page(wanted, 0, options.limit)
     records = [
         {**(alert_of(each.hit.line or b"") or {"id": each.hit.id}), "node": each.node} for each in page
     ]
-    return RecordPage(search.outcomes, records, total)
+    return RecordPage(search.outcomes, records, total, tuple(await search.hints(wanted, records=records)))
 
 
 def _through_api(

@@ -45,6 +45,8 @@ class OutputStatus:
     lag_bytes: Count = 0
     """The bytes of the alert files from that alert on, before the filter."""
     problem: _Text = ""
+    hint: _Text = ""
+    """Names a field of the output's query that no alert has had. It is no problem, because a field may be rare."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -11,7 +11,8 @@ from garrison.config.sections.checks import file_name_check, is_host
 from garrison.config.sections.reading import Section, whole
 from garrison.config.settings import is_secret
 from garrison.config.xml import XmlElement
-from garrison.ground.query import QueryError, parse_query
+from garrison.query.checks import parse_record_query
+from garrison.query.syntax import QueryError
 
 SCHEMAS = ("wazuh", "ecs", "ocsf")
 
@@ -88,7 +89,7 @@ def _rule_ids(section: Section) -> frozenset[str]:
 
 def _query_check(text: str) -> str | None:
     try:
-        parse_query(text)
+        parse_record_query(text)
     except QueryError as error:
         return f"a query such as data.srcip=10.0.0.7 ({error})"
     return None

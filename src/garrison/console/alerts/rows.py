@@ -24,7 +24,11 @@ _MAX_DEPTH = 4
 larger."""
 
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9_]+(?:[.\-][A-Za-z0-9_]+)*")
-_PLAIN_VALUE = re.compile(r"[^;,()\[\]]{1,200}")
+_PLAIN_VALUE = re.compile(r"[\w.@+-]+")
+MAX_COUNTED = 160
+"""The API cuts the values of a count to this length, so these get no link to their search."""
+MAX_ASKED = 200
+"""Characters of a value that gets a link to its search."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -114,11 +118,17 @@ def groups_of(counted: Mapping[str, Any], condition: str) -> Iterator[dict[str, 
     """Yield the groups of a count, each with its `cells` and the `condition` of its records, if a query can say it."""
     for group in counted["groups"]:
         cells = list(zip(counted["by"], group["values"], strict=False))
-        can_ask = all(_PLAIN_VALUE.fullmatch(value) for _, value in cells if value)
+        can_ask = all(len(value) < MAX_COUNTED for _, value in cells)
         parts = [f"({condition})"] * bool(condition) + [
-            f"{field}={value or 'null'}" for field, value in cells
+            equality(field, value) if value else f"{field}=null" for field, value in cells
         ]
         yield {**group, "cells": cells, "condition": ";".join(parts) if can_ask else ""}
+
+
+def equality(field: str, value: str) -> str:
+    """Return the query for exactly this value."""
+    is_plain = _PLAIN_VALUE.fullmatch(value) and value != "null"
+    return f"{field}={value}" if is_plain else "{}='{}'".format(field, value.replace("'", "''"))
 
 
 def member(alert: Any, *names: str) -> Any:
@@ -138,7 +148,7 @@ def without_rule(condition: str, rule: str, is_events: bool = False) -> str:
     hidden = f"(rule.id!={rule},rule.id=null)" if is_events else f"rule.id!={rule}"
     if not condition:
         return hidden
-    return f"({condition});{hidden}" if "," in condition else f"{condition};{hidden}"
+    return f"({condition});{hidden}" if re.search(r"(?i),|\bor\b", condition) else f"{condition};{hidden}"
 
 
 def _text(value: Any) -> str:
@@ -163,19 +173,20 @@ def _mitre(found: Any) -> str:
 
 
 def _facts(data: Any) -> Iterator[AlertField]:
-    for name, value in islice(_leaves(data, "", 0), MAX_FACTS):
-        can_ask = _PLAIN_NAME.fullmatch(name) and _PLAIN_VALUE.fullmatch(value)
+    for name, value, is_single in islice(_leaves(data, "", 0), MAX_FACTS):
+        can_ask = _PLAIN_NAME.fullmatch(name) and len(value) <= MAX_ASKED and "\0" not in value and is_single
         yield AlertField(
-            name=name, value=value[:MAX_FACT], condition=f"data.{name}={value}" if can_ask else ""
+            name=name, value=value[:MAX_FACT], condition=equality(f"data.{name}", value) if can_ask else ""
         )
 
 
-def _leaves(value: Any, name: str, depth: int) -> Iterator[tuple[str, str]]:
+def _leaves(value: Any, name: str, depth: int) -> Iterator[tuple[str, str, bool]]:
     if isinstance(value, dict) and depth < _MAX_DEPTH:
         for inner, each in value.items():
             yield from _leaves(each, f"{name}.{inner}" if name else inner, depth + 1)
     elif name and value not in (None, ""):
-        yield name, _text(value)
+        is_single = not isinstance(value, dict) and (not isinstance(value, list) or len(value) == 1)
+        yield name, _text(value), is_single
 
 
 def faults_of(data: Mapping[str, Any]) -> list[tuple[str, str]]:

@@ -87,6 +87,7 @@ async def alerts(visit: Visit) -> Outcome:
             "limit": ROWS,
             "deepest": DEEPEST,
             "faults": faults_of(data),
+            "hints": data.get("hints", ()),
             "is_live": is_live,
             "encoding": visit.encoding,
             "model": MODEL,

@@ -1,0 +1,7 @@
+"""The query language of searches, outputs and the API's parameter `q`. Pure. docs/queries.md describes it.
+
+    text ──syntax──▶ Condition ──checks──▶ Check ──evaluator──▶ a test for items in memory
+                                                 └─sql────────▶ a condition for SQLite or DuckDB
+
+`checks` alone decides what a clause means. The evaluator and the SQL builder only carry that out, so they agree.
+"""

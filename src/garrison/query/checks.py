@@ -1,0 +1,177 @@
+"""The meaning of a clause, from its dialect and the type of its field. Pure. Source: spec/api.md 1.7."""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from enum import Enum, auto
+from functools import lru_cache
+from typing import Any
+
+from garrison.query.networks import MAPPED_PREFIX
+from garrison.query.syntax import SEARCH, Clause, Condition, Dialect, OperatorError, QueryError, parse_query
+
+NUMBER = r"-?[0-9]{1,30}(?:\.[0-9]{1,18})?"
+_NUMBER = re.compile(NUMBER)
+_DURATION = re.compile(r"([0-9]{1,9})([dhms]?)")
+_UNITS_S = {"d": 86400, "h": 3600, "m": 60}
+_REVERSED = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
+_IPV4 = re.compile(r"[0-9]{1,3}(?:\.[0-9]{1,3}){3}")
+
+
+class DateError(QueryError):
+    """The value is no date."""
+
+
+class FieldKind(Enum):
+    """The type of a field for comparisons."""
+
+    TEXT = "text"
+    NUMBER = "number"
+    DATE = "date"
+    VERSION = "version"
+    MANY = "many"
+    """Several texts without an order."""
+    ANY = "any"
+    """A member of a JSON record. It is ordered as a number when the query has a number, else as a text."""
+
+
+class Reading(Enum):
+    """The form in which a check reads a value. A value without this form fails the check."""
+
+    LOWER_CASE = auto()
+    DATE_TEXT = auto()
+    """A date as its ISO text in lower case."""
+    EXACT_TEXT = auto()
+    NUMBER = auto()
+    NUMBER_OR_TEXT = auto()
+    SECONDS = auto()
+    VERSION = auto()
+
+
+class Quantifier(Enum):
+    """How many values of a field must pass. A field has no value, one, or a list."""
+
+    SOME = auto()
+    NONE = auto()
+    NONE_OF_SOME = auto()
+    """The field has a value, and none passes."""
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """A value passes when `value op wanted` is true for one of `wanted`. `op` is that of a clause, or `exists`."""
+
+    quantifier: Quantifier
+    op: str
+    reading: Reading
+    wanted: tuple[Any, ...]
+
+
+def check_of(clause: Clause, kind: FieldKind, dialect: Dialect, at: datetime | None) -> Check:
+    """Return the check of a clause. Raises `QueryError`.
+
+    `at` is the present time for spans such as `7d`; without it they are refused.
+    """
+    op, value, quantifier = str(clause.op), clause.value, Quantifier.SOME
+    if op == "!=":
+        op, quantifier = "=", Quantifier.NONE if dialect.is_plain_text else Quantifier.NONE_OF_SOME
+    if dialect.is_plain_text:
+        return Check(
+            quantifier, op, Reading.NUMBER_OR_TEXT if op in _REVERSED else Reading.EXACT_TEXT, (value,)
+        )
+    if op == "=" and value == "null":
+        return Check(
+            Quantifier.NONE if clause.op == "=" else Quantifier.SOME, "exists", Reading.EXACT_TEXT, ("",)
+        )
+    if op == "in":
+        try:
+            ipaddress.ip_network(value, strict=False)
+        except ValueError:
+            raise QueryError(f"'{value[:60]}' is not a network") from None
+    if op == "=" or op in _REVERSED:
+        if kind is FieldKind.DATE:
+            op, seconds = _date_comparison(op, value, at)
+            return Check(quantifier, op, Reading.SECONDS, (seconds,))
+        if kind is FieldKind.MANY and op != "=":
+            raise OperatorError(f"'{op}' cannot be used with {clause.field}, which has several values")
+        if kind is FieldKind.VERSION and (version := version_of(value)) is not None:
+            return Check(quantifier, op, Reading.VERSION, (version,))
+        if kind is FieldKind.NUMBER or (kind is FieldKind.ANY and op != "="):
+            if (number := number_of(value)) is not None:
+                return Check(quantifier, op, Reading.NUMBER, (number,))
+            if kind is FieldKind.NUMBER and dialect.is_extended:
+                raise QueryError(f"{clause.field} is a number, and '{value[:60]}' is not")
+    wanted = spellings(value, op) if dialect.is_extended else (value,)
+    reading = Reading.DATE_TEXT if kind is FieldKind.DATE else Reading.LOWER_CASE
+    return Check(quantifier, op, reading, tuple(text.lower() for text in wanted))
+
+
+def spellings(value: str, op: str) -> tuple[str, ...]:
+    """Return the forms of a value in records. Windows events double each backslash, and map IPv4 addresses to IPv6."""
+    if op == "=" and _IPV4.fullmatch(value):
+        return value, MAPPED_PREFIX + value
+    backslash = "\\\\" if op == "like" else "\\"
+    if op not in _REVERSED and backslash in value:
+        return value, value.replace(backslash, backslash * 2)
+    return (value,)
+
+
+def pattern_parts(pattern: str, literal: Callable[[str], str], any_character: str) -> list[str]:
+    """Return the parts between the stars of a `like` pattern, translated into another language of patterns."""
+    parts = [""]
+    for token in re.findall(r"\\?.", pattern, re.DOTALL):
+        if token == "*":
+            parts.append("")
+        else:
+            parts[-1] += any_character if token == "?" else literal(token[-1])
+    return parts
+
+
+def number_of(text: str) -> float | None:
+    """Return the decimal number in `text`; None for any other text. Whole numbers of 64 bits, like inodes, stay exact."""
+    if not _NUMBER.fullmatch(text):
+        return None
+    return int(text) if "." not in text and abs(int(text)) < 1 << 63 else float(text)
+
+
+@lru_cache(maxsize=4096)
+def version_of(text: str) -> tuple[int, ...] | None:
+    """Return the number parts of `4.14.7`, `v4.14.7` or `Wazuh v4.14.7`; None when there are none."""
+    match = re.search(r"([0-9]{1,9})(?:\.([0-9]{1,9}))?(?:\.([0-9]{1,9}))?", text)
+    return None if match is None else tuple(int(part) for part in match.groups() if part is not None)
+
+
+def seconds_of(text: str) -> float | None:
+    """Return the Unix time of an ISO time or date, which is in UTC unless it has a zone; None for any other text."""
+    try:
+        parsed = datetime.fromisoformat(text)
+        return (parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)).astimezone(UTC).timestamp()
+    except (ValueError, OverflowError):
+        return None
+
+
+def _date_comparison(op: str, value: str, at: datetime | None) -> tuple[str, float]:
+    """Return the operator and the Unix time. `<1d` means "less than a day ago", so a later time."""
+    if at is not None and (duration := _DURATION.fullmatch(value)):
+        return _REVERSED.get(op, op), at.timestamp() - int(duration[1]) * _UNITS_S.get(duration[2], 1)
+    if (seconds := seconds_of(value)) is None:
+        span = "" if at is None else ", 7d"
+        raise DateError(f"'{value[:40]}' is not a date; write 2026-03-01{span} or 2026-03-01T08:15:30Z")
+    return op, seconds
+
+
+_RECORD_KINDS = {"rule.level": FieldKind.NUMBER, "timestamp": FieldKind.DATE}
+
+
+def record_check(clause: Clause) -> Check:
+    """Return the check of a clause about alerts or events. Raises `QueryError`."""
+    return check_of(clause, _RECORD_KINDS.get(clause.field, FieldKind.ANY), SEARCH, None)
+
+
+def parse_record_query(text: str) -> Condition:
+    """Return the tree of a query about alerts or events. Raises `QueryError`."""
+    return parse_query(text, SEARCH, record_check)
