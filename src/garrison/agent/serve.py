@@ -36,7 +36,7 @@ from garrison.agent.response_serve import Responder
 from garrison.agent.sources.collect import INTERVAL_S, SAVE_S, Collector
 from garrison.agent.sources.queue_server import LocalQueue
 from garrison.agent.sources.shared import LOGCOLLECTOR, SourceDependencies
-from garrison.agent.sources.tail import Position
+from garrison.agent.sources.tail import FilePattern, Position
 from garrison.agent.state_store import StateReport
 from garrison.agent.states.module_serve import RESTART_SCAN
 from garrison.agent.states.serve import ScanModules
@@ -98,6 +98,7 @@ class AgentRun:
         self._restart_locked_until = 0.0
         self._saved: list[Position] = []
         self._saved_cursor = ""
+        self._saved_patterns: list[FilePattern] | None = None
 
     async def run(self, stop: Stop, reload: asyncio.Event) -> RunOutcome:
         """Run until `stop`, an ordered restart, or an error that the agent cannot survive."""
@@ -175,6 +176,8 @@ class AgentRun:
         try:
             self._saved = self._store.load_positions()
             self._saved_cursor = self._store.load_cursor()
+            if self._store.positions.exists():  # without positions, every file would look new
+                self._saved_patterns = self._store.load_patterns()
         except StoreError as error:
             text = f"{error}. The agent reads log files from their current ends."
             self._log.write(c.AgentLogLine("ERROR", text, LOGCOLLECTOR))
@@ -185,12 +188,24 @@ class AgentRun:
             offer=self._driver.offer,
             room=self._driver.room,
         )
-        collector = Collector(dependencies, *(self._spool.stored or (self._saved, self._saved_cursor)))
+        positions, cursor = self._spool.stored or (self._saved, self._saved_cursor)
+        collector = Collector(dependencies, positions, cursor, self._saved_patterns)
         collector.configure(config.localfiles)
         self._spool.progress = lambda: SourceProgress(collector.positions(), collector.journal.cursor)
         self._spool.commit(self._clock.monotonic(), is_forced=True)
+        try:
+            self._save_patterns(collector)
+        except StoreError as error:
+            self._log.error(str(error))
         self._log.write(c.AgentLogLine("INFO", f"Started (pid: {os.getpid()}).", LOGCOLLECTOR))
         return collector
+
+    def _save_patterns(self, collector: Collector) -> None:
+        """Save changed patterns after the positions, because a file without a position then counts as new."""
+        if self._spool.is_stored and (patterns := collector.patterns()) != self._saved_patterns:
+            self._store.save_positions(collector.positions())
+            self._store.save_patterns(patterns)
+            self._saved_patterns = patterns
 
     def _start_periodic_work(self, ending: Stop) -> None:
         def repeat(interval_s: float, job: Callable[[], Awaitable[None]], name: str) -> None:
@@ -224,6 +239,7 @@ class AgentRun:
             if self._spool.is_stored:
                 self._store.save_positions(self._collector.positions())
                 self._store.save_cursor(self._collector.journal.cursor)
+                self._save_patterns(self._collector)
                 self._spool.close(is_progress_saved=True)
             self._store.remove_state()
         except (StoreError, OSError) as error:
@@ -306,6 +322,7 @@ class AgentRun:
         if cursor != self._saved_cursor:
             await asyncio.to_thread(self._store.save_cursor, cursor)
             self._saved_cursor = cursor
+        self._save_patterns(self._collector)
 
     async def _count(self) -> None:
         self._collector.count()

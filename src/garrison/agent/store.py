@@ -6,13 +6,14 @@ Source: spec/agent-channel.md 1 (files), 2.7, 3.6, 4.4, 6.5.
 from __future__ import annotations
 
 import hashlib
+import json
 import os
 import stat
 from pathlib import Path
 
 from garrison.agent.bundle import BUNDLE, Unpacked, surplus
 from garrison.agent.sources.journal import is_cursor
-from garrison.agent.sources.tail import Position, decode_positions, encode_positions
+from garrison.agent.sources.tail import FilePattern, Position, decode_positions, encode_positions
 from garrison.ground.errors import StoreError
 from garrison.ground.files import write_atomic
 from garrison.wire.client_keys import KeyEntry, decode_key_file, encode_key_file
@@ -32,6 +33,7 @@ class AgentStore:
         self.shared = home / "etc/shared"
         self.state = home / "var/run/wazuh-agentd.state"
         self.positions = home / "queue/logcollector/positions.json"
+        self.patterns = home / "queue/logcollector/patterns.json"
         self.journal_cursor = home / "queue/logcollector/journal-cursor"
         self.spool = home / "queue/event-spool.db"
         self.counters = home / "queue/rids/sender_counter"
@@ -133,6 +135,19 @@ class AgentStore:
     def save_positions(self, positions: list[Position]) -> None:
         """Save the positions, so that they survive a kill and a power cut."""
         write_atomic(self.positions, encode_positions(positions), 0o640)
+
+    def load_patterns(self) -> list[FilePattern] | None:
+        """The patterns that the last run followed; None when unknown. Raises `StoreError`."""
+        if (text := read_text(self.patterns)) is None:
+            return None
+        try:
+            return [FilePattern(location, exclude) for location, exclude in json.loads(text)]
+        except (ValueError, TypeError, RecursionError) as error:
+            raise StoreError(str(self.patterns), f"the file is damaged: {error}") from error
+
+    def save_patterns(self, patterns: list[FilePattern]) -> None:
+        """Save the patterns, so that they survive a kill and a power cut."""
+        write_atomic(self.patterns, json.dumps(patterns).encode(), 0o640)
 
     def load_cursor(self) -> str:
         """Cursor of the last journal entry that was sent; empty when unknown. Raises `StoreError`."""

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import os
 import random
+from collections.abc import Callable
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -14,7 +16,7 @@ from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.sources.collect import NO_SOURCE, NO_SOURCE_AFTER_S, Collector
 from garrison.agent.sources.file_collect import LINGER_S, MAX_GENERATIONS
 from garrison.agent.sources.shared import CommandStage, SourceDependencies, pipeline
-from garrison.agent.sources.tail import Position
+from garrison.agent.sources.tail import FilePattern, Position, decode_positions, encode_positions
 from garrison.config.model import LabelConfig, LocalfileConfig
 from garrison.config.sections.log_pattern import MAX_SLOW
 from garrison.ground.tasks import Stop, start
@@ -26,7 +28,11 @@ class Rig:
     """A collector with a list of at most `size` as its buffer; `send` stands for a manager that takes the events."""
 
     def __init__(
-        self, *configs: LocalfileConfig, saved: list[Position] | None = None, size: int = 1000
+        self,
+        *configs: LocalfileConfig,
+        saved: list[Position] | None = None,
+        size: int = 1000,
+        patterns: list[FilePattern] | None = None,
     ) -> None:
         self.clock = FakeClock()
         self.told: list[AgentLogLine] = []
@@ -41,7 +47,7 @@ class Rig:
             offer=self._offer,
             room=lambda: self.size - len(self.waiting) if self.is_connected else 0,
         )
-        self.collector = Collector(self.deps, saved or [])
+        self.collector = Collector(self.deps, saved or [], patterns=patterns)
         self.collector.configure(configs)
         self.now = 0.0
 
@@ -282,7 +288,8 @@ def test_a_restart_tells_what_cannot_be_found(tmp_path: Path) -> None:
     first = Rig(plain(log, only_future_events=False))
     first.rounds()
     saved = first.end()
-    log.rename(tmp_path / "elsewhere")
+    (tmp_path / "archive").mkdir()
+    log.rename(tmp_path / "archive/elsewhere")
     append(log, "newest")
     second = Rig(plain(log), saved=saved)
     second.rounds()
@@ -640,3 +647,96 @@ def test_an_agent_with_a_log_says_nothing_of_that(tmp_path: Path) -> None:
         rig.rounds(NO_SOURCE_AFTER_S)
     assert NO_SOURCE not in rig.texts()
     rig.end()
+
+
+def restarted(rig: Rig, config: LocalfileConfig, meanwhile: Callable[[], object]) -> Rig:
+    """Return a second collector that has read everything; `meanwhile` runs while none does."""
+    rig.rounds()
+    patterns, saved = rig.collector.patterns(), decode_positions(encode_positions(rig.end()))
+    meanwhile()
+    again = Rig(config, saved=saved, patterns=patterns)
+    for _ in range(3):
+        again.rounds()
+    return again
+
+
+@pytest.mark.parametrize("name", ["*.log", "new.log"])
+def test_a_file_that_appears_during_a_stop_is_read_from_its_start(tmp_path: Path, name: str) -> None:
+    config = plain(tmp_path / name)
+    assert restarted(Rig(config), config, lambda: append(tmp_path / "new.log", "one")).lines == ["one"]
+
+
+def test_a_pattern_that_is_added_during_a_stop_starts_at_the_end(tmp_path: Path) -> None:
+    append(tmp_path / "a.txt", "old")
+    assert restarted(Rig(plain(tmp_path / "*.log")), plain(tmp_path / "*.txt"), lambda: None).lines == []
+
+
+def test_positions_without_saved_patterns_show_that_a_pattern_was_followed(tmp_path: Path) -> None:
+    append(tmp_path / "a.log", "old")
+    saved = Rig(plain(tmp_path / "*.log")).end()
+    append(tmp_path / "b.log", "one")
+    rig = Rig(plain(tmp_path / "*.log"), saved=saved)
+    rig.rounds()
+    assert rig.lines == ["one"]
+
+
+@pytest.mark.parametrize("is_link_kept", [True, False])
+def test_the_target_of_a_link_is_found_after_two_rotations(tmp_path: Path, is_link_kept: bool) -> None:
+    (tmp_path / "pod").mkdir()
+    target, link, config = tmp_path / "pod/0.log", tmp_path / "pod.log", plain(tmp_path / "*.log")
+    append(target, "old")
+    link.symlink_to(target)
+
+    def rotate() -> None:
+        for second, line in enumerate(["one", "two"], 1):
+            append(target, line)
+            os.utime(target, (second, second))
+            target.rename(f"{target}.20260105-10000{second}")
+        append(target, "three") if is_link_kept else link.unlink()
+
+    assert restarted(Rig(config), config, rotate).lines == ["one", "two", "three"][: 2 + is_link_kept]
+
+
+def test_a_file_that_gets_another_matching_name_during_a_stop_is_not_repeated(tmp_path: Path) -> None:
+    log, config = tmp_path / "app.log", plain(tmp_path / "*.log")
+    append(log, "old")
+
+    def rotate() -> None:
+        append(log, "one")
+        log.rename(tmp_path / "app-1.log")
+        append(log, "two")
+
+    assert sorted(restarted(Rig(config), config, rotate).lines) == ["one", "two"]
+
+
+def test_files_of_the_days_of_a_stop_are_read(tmp_path: Path) -> None:
+    config, now = plain(tmp_path / "app-%Y%m%d.log"), FakeClock().now().astimezone()
+    days = [now - timedelta(days=ago) for ago in (3, 2, 1, 0)]
+    paths = [Path(day.strftime(config.location)) for day in days]
+    append(paths[1], "old")
+    saved = Rig(plain(paths[1])).end()
+    for path, day, line in zip(paths, days, ["earlier", "one", "two", "three"], strict=True):
+        append(path, line)
+        os.utime(path, (day.timestamp(), day.timestamp()))
+    rig = Rig(config, saved=saved)
+    rig.rounds()
+    assert sorted(rig.lines) == ["one", "three", "two"]
+
+
+def test_an_old_file_that_grows_during_a_stop_gives_only_its_new_lines(tmp_path: Path) -> None:
+    log, config = tmp_path / "a.log", plain(tmp_path / "*.log", age_s=3600)
+    append(log, "old")
+    os.utime(log, (1, 1))
+
+    def grow() -> None:
+        append(log, "one")
+        os.utime(log, (FakeClock().now().timestamp(),) * 2)
+
+    assert restarted(Rig(config), config, grow).lines == ["one"]
+
+
+def test_lines_with_a_nul_byte_are_reported_once(tmp_path: Path) -> None:
+    rig = Rig(plain(tmp_path / "a.log"))
+    append(tmp_path / "a.log", "a\0b", "c", "\0")
+    rig.rounds()
+    assert (rig.lines, rig.texts().count("NUL byte")) == (["c"], 1)

@@ -222,3 +222,67 @@ def test_wildcards_end_in_a_loop_of_links(tmp_path: Path, monkeypatch: pytest.Mo
     broad, narrow = (DirectoryConfig(path=f"{tmp_path}{'/*' * depth}") for depth in (10, 2))
     paths = files_load.WatchedPaths(SyscheckConfig(directories=(broad, narrow)), lambda folder: None)
     assert paths.too_broad == [broad.path] and list(paths.roots.values()).count(narrow) == 4
+
+
+async def first_scan(home: Path, own: str) -> list[str]:
+    """Return the changes that a new start reports."""
+    async with scanning(home, own) as lab:
+        await lab.take("scan_end")
+        return await changes(lab, home, 0)
+
+
+@played
+async def test_changes_during_a_stop_are_reported_once(tmp_path: Path) -> None:
+    own = syscheck(tmp_path / "w*")
+    for name in ("w/a", "w/b", "w/same", "w2/c"):
+        write(tmp_path / name, "one")
+    assert await first_scan(tmp_path, own) == []
+    write(tmp_path / "w/a", "two"), (tmp_path / "w/b").unlink(), write(tmp_path / "w/new", "")
+    shutil.rmtree(tmp_path / "w2")
+    assert await first_scan(tmp_path, own) == ["added w/new", "deleted w/b", "deleted w2/c", "modified w/a"]
+    assert await first_scan(tmp_path, own) == []
+
+
+@played
+async def test_changed_options_report_only_changes_of_the_host(tmp_path: Path) -> None:
+    for name in ("kept/a", "kept/b", "dropped/a", "added/a"):
+        write(tmp_path / name, "one")
+    await first_scan(
+        tmp_path, syscheck(tmp_path / "kept", 'check_md5sum="no"') + syscheck(tmp_path / "dropped")
+    )
+    write(tmp_path / "kept/b", "two")
+    own = syscheck(tmp_path / "kept", 'check_inode="no"') + syscheck(tmp_path / "added")
+    assert await first_scan(tmp_path, own) == ["modified kept/b"]
+
+
+@played
+async def test_a_change_that_found_no_manager_is_reported_by_the_next_start(tmp_path: Path) -> None:
+    own, file = syscheck(tmp_path / "w", 'realtime="yes"'), write(tmp_path / "w/a", "one")
+    async with scanning(tmp_path, own) as lab:
+        await lab.take("integrity_check_global")
+        lab.room, table = 0, lab.modules._running["syscheck"].module._table
+        file.write_text("four")
+        await lab.wait(lambda: table.rows[str(file)].attributes["size"] == 4)
+    assert await first_scan(tmp_path, own) == ["modified w/a"]
+
+
+@played
+async def test_a_file_gets_its_diff_after_a_restart(tmp_path: Path) -> None:
+    own, file = syscheck(tmp_path / "w", 'report_changes="yes"'), write(tmp_path / "w/a", "one")
+    await first_scan(tmp_path, own)
+    async with scanning(tmp_path, own) as lab:
+        await lab.take("scan_end")
+        file.write_text("two")
+        lab.modules.order(b"syscheck restart")
+        assert "> two" in (await lab.take("event"))[0]["data"]["content_changes"]
+
+
+@played
+async def test_a_damaged_baseline_is_reported_and_replaced(tmp_path: Path) -> None:
+    own, file = syscheck(tmp_path / "w"), write(tmp_path / "w/a", "one")
+    write(tmp_path / "queue/fim/baseline.db", "not a database")
+    async with scanning(tmp_path, own) as lab:
+        await lab.take("scan_end")
+        assert lab.told("the baseline is unreadable")
+    file.unlink()
+    assert await first_scan(tmp_path, own) == ["deleted w/a"]

@@ -47,6 +47,15 @@ def file_row(attributes: Mapping[str, str | int], unix_time: int) -> ScannedRow:
     return ScannedRow(checksum, compact_json({**values, "type": "file"}), unix_time)
 
 
+def differs_in_common_checks(before: ScannedRow, after: ScannedRow) -> bool:
+    """True when an attribute differs that both rows have a value for."""
+    old, new = before.attributes, after.attributes
+    return any(
+        old[name] != new[name] and empty not in (old[name], new[name])
+        for name, empty in EMPTY_ATTRIBUTES.items()
+    )
+
+
 def syscheck_message(kind: str, data: Mapping[str, object]) -> bytes:
     """A message of the kind `event`, `scan_start` or `scan_end`."""
     return b"8:syscheck:" + compact_json({"type": kind, "data": data})
@@ -75,6 +84,8 @@ class WatchedFileTable(ScannedTable):
             return data | {"type": "deleted", "attributes": self.remove(path).attributes} if old else None
         row = file_row(found.attributes, unix_time)
         if old is not None and old.checksum == row.checksum:
+            if path not in self._copies:  # the row comes from the saved baseline
+                self._swap_copy(path, found.content)
             return None
         self.put(path, row)
         copy = self._swap_copy(path, found.content)
@@ -93,10 +104,15 @@ class WatchedFileTable(ScannedTable):
             ],
         }
 
+    @property
+    def has_room_for_copies(self) -> bool:
+        """False when further files get no diff."""
+        return self._copies_bytes < MAX_COPIES_BYTES
+
     def _swap_copy(self, path: str, content: bytes | None) -> bytes | None:
         old = self._copies.pop(path, b"")
         self._copies_bytes -= len(old)
-        if content is not None and self._copies_bytes < MAX_COPIES_BYTES:
+        if content is not None and self.has_room_for_copies:
             self._copies[path] = zlib.compress(content, 1)
             self._copies_bytes += len(self._copies[path])
         return zlib.decompress(old) if old else None

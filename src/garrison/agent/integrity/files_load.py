@@ -96,6 +96,11 @@ class WatchedPaths:
             return None
         return self.roots[root] if level <= self.roots[root].recursion_level else None
 
+    def watches(self, path: str) -> bool:
+        """True when a walk examines a file at `path`."""
+        options = self.options(path)
+        return options is not None and matches(options.restrict, valid_text(path))
+
     def walk(self, tops: list[str]) -> Iterator[WalkStep]:
         """Everything at and below `tops`, once. Missing paths are left out."""
         names, waiting, starts = OwnerNames(), sorted(tops, reverse=True), set(tops)

@@ -1,7 +1,8 @@
 """The file integrity module: scheduled scans, changes that inotify reports, and the synchronization.
 
 inotify only marks paths. One task examines the marked paths and runs the scans, so an older reading of a file never
-replaces a newer one. Lost notifications start a full scan. Source: spec/states.md 1.2, 2.3.
+replaces a newer one. Lost notifications start a full scan. The first scan compares the host with the saved baseline, and
+is silent only about paths that were not watched before. Source: spec/states.md 1.2, 2.3.
 """
 
 from __future__ import annotations
@@ -10,16 +11,24 @@ import asyncio
 import contextlib
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 from asyncinotify import Inotify, Mask
 
 from garrison.agent.integrity.audit_collect import AuditFollower
-from garrison.agent.integrity.changes import ExaminedFile, WatchedFileTable, syscheck_message
+from garrison.agent.integrity.baseline_store import BaselineStore
+from garrison.agent.integrity.changes import (
+    ExaminedFile,
+    WatchedFileTable,
+    differs_in_common_checks,
+    syscheck_message,
+)
 from garrison.agent.integrity.files_load import WalkStep, WatchedPaths
 from garrison.agent.states.module_serve import RESTART_SCAN, ScanDependencies, ScanModule
-from garrison.agent.states.table import decode_reply, valid_text
+from garrison.agent.states.table import ScannedRow, decode_reply, valid_text
 from garrison.config.sections.scans import SyscheckConfig
+from garrison.ground.errors import StoreError
 from garrison.ground.tasks import run_all
 
 SETTLE_S = 0.2
@@ -32,6 +41,10 @@ BATCH_S = 0.02
 MAX_MARKED = 16_384
 """Marked paths; more start a full scan. Half as many do that during an upgrade; twice as many take more memory."""
 
+SAVE_AFTER_S = 1.0
+"""A row enters the saved baseline this long after its event, which the spool holds by then. A kill repeats the events of
+this time."""
+
 _CHANGES = Mask.MODIFY | Mask.CLOSE_WRITE | Mask.ATTRIB | Mask.CREATE | Mask.DELETE | Mask.MOVE
 
 
@@ -42,7 +55,16 @@ class IntegrityScanner(ScanModule):
 
     def __init__(self, config: SyscheckConfig, deps: ScanDependencies) -> None:
         super().__init__(deps, "wazuh-syscheckd")
-        self._config = config
+        self._store = BaselineStore(deps.home.absolute())
+        ignored = (*config.ignore.prefixes, f"{self._store.path.parent}/")  # each save would be a change
+        self._config = replace(config, ignore=replace(config.ignore, prefixes=ignored))
+        self._is_loaded = False
+        self._former: WatchedPaths | None = None
+        """The paths of the saved baseline, until the first scan has ended."""
+        self._was_limited = False
+        """True when the saved baseline lacks files because of a `<file_limit>`."""
+        self._unsaved: dict[str, ScannedRow | None] = {}
+        self._has_unsaved = asyncio.Event()
         self._table = WatchedFileTable()
         self._audit = AuditFollower(self._warn)
         self._inotify: Inotify | None = None
@@ -69,7 +91,9 @@ class IntegrityScanner(ScanModule):
                 self._warn(f"The path '{each.path}' is not absolute and is not watched.")
         waits = not (self._config.scan_on_start or self._has_baseline.is_set())
         self._due = self._deps.clock.monotonic() + (self._config.frequency_s if waits else 0)
+        await self._load_baseline()
         async with contextlib.AsyncExitStack() as stack:
+            stack.callback(lambda: self._save(self._unsaved))
             stack.push_async_callback(self._audit.remove_rules)
             self._inotify = None
             if any(each.realtime or each.whodata for each in self._config.directories):
@@ -78,8 +102,64 @@ class IntegrityScanner(ScanModule):
                 except OSError as error:
                     self._warn(f"Only scans find changes, because inotify is not available: {error}")
             await run_all(
-                self._examine_forever(), self._mark_forever(), self._check_forever(), name="syscheck"
+                self._examine_forever(),
+                self._mark_forever(),
+                self._check_forever(),
+                self._save_forever(),
+                name="syscheck",
             )
+
+    # The saved baseline
+
+    async def _load_baseline(self) -> None:
+        if self._is_loaded:
+            return
+        try:
+            rows, config = await asyncio.to_thread(self._store.load)
+        except StoreError as error:
+            self._warn(
+                f"Changes since the last run are not reported, because the baseline is unreadable: {error}"
+            )
+            with contextlib.suppress(StoreError):  # each save reports a file that stays unusable
+                self._store.discard()
+        else:
+            for key, row in rows.items():
+                self._table.put(key, row)
+            if config is not None:
+                self._former = await asyncio.to_thread(WatchedPaths, config, lambda folder: None)
+                self._was_limited = 0 < config.file_limit <= len(rows)
+        self._is_loaded = True
+
+    async def _save_forever(self) -> None:
+        while await self._has_unsaved.wait():
+            self._has_unsaved.clear()
+            rows = dict(self._unsaved)
+            await self._deps.clock.sleep(SAVE_AFTER_S)
+            self._save({key: row for key, row in rows.items() if self._unsaved.get(key, False) is row})
+
+    def _save(self, rows: dict[str, ScannedRow | None], *, is_complete: bool = False) -> None:
+        if not (rows or is_complete):
+            return
+        try:
+            self._store.save(rows, self._config if is_complete else None)
+        except StoreError as error:
+            self._warn(f"The baseline is not saved, so the next start may repeat or miss changes: {error}")
+        else:
+            self._unsaved = {key: row for key, row in self._unsaved.items() if key not in rows}
+
+    def _is_news(self, key: str, old: ScannedRow | None) -> bool:
+        """True when the new state of `key` is a change of the host, and not one of the options."""
+        former, row = self._former, self._table.rows.get(key)
+        if self._has_baseline.is_set():
+            return True
+        if former is None:
+            return False
+        if old is None:
+            return former.watches(key) and not self._was_limited
+        if row is None:  # neither watches the folder of a wildcard after it was deleted
+            return self._paths.watches(key) or not former.watches(key)
+        before, after = former.options(key), self._paths.options(key)
+        return bool(before and after and before.checks == after.checks) or differs_in_common_checks(old, row)
 
     # Notifications
 
@@ -120,7 +200,7 @@ class IntegrityScanner(ScanModule):
     async def _scan(self) -> None:
         self._info("(6008): File integrity monitoring scan started.")
         started = syscheck_message("scan_start", {"timestamp": self._unix_time()})
-        is_first = not self._has_baseline.is_set()
+        is_first = not self._has_baseline.is_set() and self._former is None
         if not is_first:  # the first scan must not wait for a manager
             await self._send([started])
         self._paths = await asyncio.to_thread(WatchedPaths, self._config, self._watch)
@@ -130,6 +210,10 @@ class IntegrityScanner(ScanModule):
             await self._audit.add_rule(path)
         self._unseen = set(self._table.rows)
         await self._walk(list(self._paths.roots), self._unseen, "scheduled")
+        if not self._has_baseline.is_set():
+            if self._former is not None:
+                await self._deps.clock.sleep(SAVE_AFTER_S)
+            self._save(self._unsaved, is_complete=True)
         self._info("(6009): File integrity monitoring scan ended.")
         await self._send(
             [started] * is_first + [syscheck_message("scan_end", {"timestamp": self._unix_time()})]
@@ -181,11 +265,18 @@ class IntegrityScanner(ScanModule):
                 f"The <file_limit> of {self._config.file_limit} is reached. Further files are not watched."
             )
             return
-        if (data := table.change(key, found, now)) is None or not self._has_baseline.is_set():
+        if found is not None and found.content is not None and not table.has_room_for_copies:
+            self._warn("The copies for report_changes fill their memory. Further files get no diff.")
+        if (data := table.change(key, found, now)) is None:
             return
-        data["mode"] = mode
+        if self._is_news(key, old):
+            await self._report(key, data, table.rows.get(key, old), mode)
+        self._unsaved[key] = table.rows.get(key)
+        self._has_unsaved.set()
+
+    async def _report(self, key: str, data: dict[str, object], row: ScannedRow | None, mode: str) -> None:
+        now, data["mode"] = self._unix_time(), mode
         if (options := self._paths.options(key)) is not None:
-            row = table.rows.get(key, old)
             if (
                 options.whodata
                 and row

@@ -28,7 +28,9 @@ from garrison.agent.sources.shared import LOGCOLLECTOR, LineFilter, SourceDepend
 from garrison.agent.sources.tail import (
     HEAD_BYTES,
     MAX_FILES,
+    FilePattern,
     Position,
+    could_match,
     expand_date,
     is_glob,
     is_text,
@@ -61,11 +63,25 @@ INTERVAL_S = 60.0
 """Length of the `interval` statistics; stock agents have the same."""
 
 
-class Collector:
-    """The log sources of one agent."""
+MAX_MISSED_HOURS = 366 * 24
+"""A start looks this far back for files with a date in their name. Older files are not read."""
 
-    def __init__(self, deps: SourceDependencies, saved: list[Position], cursor: str = "") -> None:
+
+class Collector:
+    """The log sources of one agent.
+
+    `saved`, `cursor` and `patterns` come from the last run. Without `patterns`, the saved positions tell them.
+    """
+
+    def __init__(
+        self,
+        deps: SourceDependencies,
+        saved: list[Position],
+        cursor: str = "",
+        patterns: list[FilePattern] | None = None,
+    ) -> None:
         self._deps = deps
+        self._former_patterns = patterns
         self._follows: dict[str, FollowedFile] = {}
         self._commands: list[CommandSource] = []
         self.journal = JournalSource(deps, cursor)
@@ -78,6 +94,9 @@ class Collector:
         self._rescan_at = float("-inf")
         self._owners: Owners = {}
         self._fresh: set[LocalfileConfig] = set()
+        """The sources that the running `configure` adds."""
+        self._resumed: set[LocalfileConfig] = set()
+        """The fresh sources that the last run followed too. Their new files are read from the start."""
         self._turn = 0
         self._task_set = TaskSet("commands")
         self._running: set[int] = set()
@@ -106,10 +125,53 @@ class Collector:
             self._log("INFO", f"Monitoring {full} of command({config.frequency_s:g}): {config.command}")
             self._commands.append(source)
         self.journal.configure([config for config in self._localfiles if config.log_format == JOURNALD])
+        self._resume()
         self._rescan_at = float("-inf")
         self._rescan(self._deps.clock.monotonic())
-        self._fresh.clear()
-        self._saved.clear()
+        self._fresh, self._resumed, self._saved, self._former_patterns = set(), set(), {}, []
+
+    def _file_sources(self) -> list[LocalfileConfig]:
+        return [
+            one for one in self._localfiles if one.location and one.log_format not in (*COMMANDS, JOURNALD)
+        ]
+
+    def patterns(self) -> list[FilePattern]:
+        """The patterns of the followed files. Save them after the positions."""
+        return [_pattern_of(config) for config in self._file_sources()]
+
+    def _resume(self) -> None:
+        """Continue the files of the last run, including those that no pattern finds any more.
+
+        All saved files are opened first, so that a rotated file keeps its position under a name that matches too.
+        """
+        sources, former = self._file_sources(), self._former_patterns
+        wanted = dict(self._wanted()) if self._saved else {}
+        if former is None:
+            former = [_pattern_of(one) for one in sources if any(_names(one, path) for path in self._saved)]
+        self._resumed = {config for config in sources if _pattern_of(config) in former}
+        follows = []
+        for path in list(self._saved):
+            config = wanted.get(path) or next((one for one in self._resumed if _names(one, path)), None)
+            if config and not self._is_skipped(path, config) and (follow := self._add(path, config)):
+                follow.resume(self._saved.pop(path))
+                follows.append(follow)
+        for follow in follows:
+            follow.begin(is_new_source=False)
+        for config in self._resumed:
+            written_at = max((one.written_at() for one in follows if one.config == config), default=0.0)
+            for path in self._dated_files(config, written_at) if written_at else ():
+                if path not in self._follows and not self._is_skipped(path, config):
+                    self._follow(path, config)
+
+    def _dated_files(self, config: LocalfileConfig, since: float) -> list[str]:
+        """The files that a pattern with a date named after the Unix time `since`, and that were written later."""
+        now, patterns = self._deps.clock.now().timestamp(), {}
+        if "%" not in (config.location or ""):
+            return []
+        for hours in range(min(MAX_MISSED_HOURS, int((now - since) // 3600) + 1), 0, -1):
+            patterns[_expanded(config, time.localtime(now - 3600 * hours))] = None
+        paths = (path for pattern in patterns for path in _matching(*pattern))
+        return [path for path in paths if (file := read_head(path)) and file[0].st_mtime > since]
 
     def _can_collect(self, config: LocalfileConfig) -> bool:
         where = config.command or config.location or config.log_format
@@ -192,10 +254,11 @@ class Collector:
                 continue
             if follow.config not in self._localfiles or follow.is_gone or follow.is_idle(now):
                 self._follows.pop(path).close()
+        self._skipped = {path: ends for path, ends in self._skipped.items() if path in wanted}
         for path, config in wanted.items():
             if path not in self._follows:
                 if not self._is_skipped(path, config):
-                    self._add(path, config)
+                    self._follow(path, config)
             elif self._follows[path].config != config:
                 self._follows[path].reconfigure(config)
         self._warn_without_sources(now)
@@ -234,36 +297,33 @@ class Collector:
         elif now - self._without_sources_since >= NO_SOURCE_AFTER_S:
             self._log_once("WARNING", NO_SOURCE)
 
-    def _add(self, path: str, config: LocalfileConfig) -> None:
+    def _add(self, path: str, config: LocalfileConfig) -> FollowedFile | None:
         if len(self._follows) >= MAX_FILES:
             text = f"More than {MAX_FILES} files match the configuration. The others are not followed."
             self._log_once("WARNING", text)
-            return
+            return None
         follow = FollowedFile(path, config, self._deps, self._owners)
         self._follows[path] = follow
         self._log("INFO", f"(1950): Analyzing file: '{path}'.")
-        saved = self._saved.pop(path, []) or self._skipped.pop(path, [])
+        return follow
+
+    def _follow(self, path: str, config: LocalfileConfig) -> None:
+        if (follow := self._add(path, config)) is None:
+            return
+        follow.resume(saved := self._skipped.pop(path, []))
         if saved or config in self._fresh:
-            follow.begin(saved)
+            follow.begin(is_new_source=not saved and config not in self._resumed)
 
     def _wanted(self) -> Iterator[tuple[str, LocalfileConfig]]:
         local_time = self._deps.clock.now().astimezone().timetuple()
-        for config in self._localfiles:
-            if config.log_format in (*COMMANDS, JOURNALD) or not config.location:
-                continue
-            pattern = expand_date(config.location, local_time)
-            if not is_glob(pattern):
-                yield pattern, config
-                continue
-            excluded = expand_date(config.exclude, local_time) if config.exclude else ""
-            unwanted = set(glob.glob(excluded)) if excluded else set()
-            for path in sorted(glob.glob(pattern)):
-                if path not in unwanted:
-                    yield path, config
+        for config in self._file_sources():
+            for path in _matching(*_expanded(config, local_time)):
+                yield path, config
 
     def positions(self) -> list[Position]:
-        """The positions in all files; generations of one path are in order of age."""
-        return [one for follow in self._follows.values() for one in follow.positions()]
+        """The positions in all files, skipped ones included; generations of one path are in order of age."""
+        followed = [one for follow in self._follows.values() for one in follow.positions()]
+        return followed + [one for ends in self._skipped.values() for one in ends]
 
     def statistics(self) -> tuple[CollectorStatistics, CollectorStatistics] | None:
         """Statistics since the start and of the last complete interval."""
@@ -306,6 +366,27 @@ class Collector:
         if text not in self._logged:
             self._logged.add(text)
             self._log(level, text)
+
+
+def _pattern_of(config: LocalfileConfig) -> FilePattern:
+    return FilePattern(config.location or "", config.exclude or "")
+
+
+def _expanded(config: LocalfileConfig, local_time: time.struct_time) -> FilePattern:
+    return FilePattern(*(expand_date(text, local_time) for text in _pattern_of(config)))
+
+
+def _matching(location: str, exclude: str) -> list[str]:
+    """The files of a pattern, sorted. A name without wildcards counts even while its file is missing."""
+    return (
+        sorted(set(glob.glob(location)).difference(glob.glob(exclude))) if is_glob(location) else [location]
+    )
+
+
+def _names(config: LocalfileConfig, path: str) -> bool:
+    """True when `path` belongs to the source at some date."""
+    location, exclude = _pattern_of(config)
+    return could_match(location, path) and not (exclude and could_match(exclude, path))
 
 
 def _stamp(at: datetime) -> str:

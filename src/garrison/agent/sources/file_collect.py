@@ -11,6 +11,7 @@ import contextlib
 import os
 import stat
 from collections import deque
+from collections.abc import Iterator
 from pathlib import Path
 
 from garrison.agent.commands import AgentLogLine
@@ -19,10 +20,11 @@ from garrison.agent.sources.formats import EventText, Format, OutFormatValues, a
 from garrison.agent.sources.shared import LOGCOLLECTOR, LineFilter, SourceDependencies
 from garrison.agent.sources.tail import (
     HEAD_BYTES,
-    MAX_FILES,
     Position,
     Splitter,
     is_continued_by,
+    is_rotated_name,
+    is_text,
     position,
     too_long_text,
 )
@@ -48,8 +50,9 @@ holds it open for longer."""
 class Generation:
     """One inode of a followed path, with the offsets up to which it was sent, offered and read."""
 
-    def __init__(self, descriptor: int, start: int, collect: Format) -> None:
+    def __init__(self, descriptor: int, start: int, collect: Format, target: str) -> None:
         status = os.fstat(descriptor)
+        self.target = target
         self.descriptor = descriptor
         self.device, self.inode = status.st_dev, status.st_ino
         self.head = os.pread(descriptor, HEAD_BYTES, 0)
@@ -113,7 +116,7 @@ class Generation:
             return self._position  # the spool asks for all files at each commit
         if len(self.head) < HEAD_BYTES:
             self.head = os.pread(self.descriptor, HEAD_BYTES, 0)
-        self._position = position(path, self.device, self.inode, self.sent_to, self.head)
+        self._position = position(path, self.device, self.inode, self.sent_to, self.head, self.target)
         return self._position
 
     def close(self) -> None:
@@ -134,22 +137,30 @@ class FollowedFile:
         self._location = os.fsencode(path)
         self._generations: deque[Generation] = deque()
         self._last_error = ""
+        self._has_binary_lines = False
 
     # Where to start
 
-    def begin(self, saved: list[Position]) -> None:
-        """Continue at the `saved` positions. Without any, start at the end of the file, or at its start if configured."""
+    def resume(self, saved: list[Position]) -> None:
+        """Open the files of the `saved` positions, wherever a rotation has moved them. Call `begin` afterwards."""
         now = self._deps.clock.monotonic()
         for one in saved:
+            if (one.device, one.inode) in self._owners:
+                continue
             if (descriptor := self._find(one)) is not None:
-                self._append(Generation(descriptor, one.offset, self._format()), now)
+                self._append(Generation(descriptor, one.offset, self._format(), one.target), now)
             else:
                 self._log(
                     "WARNING",
                     f"The lines of file '{self.path}' after byte {one.offset} are lost: "
                     "the file was removed or rewritten before the agent could read them.",
                 )
-        self._check(now, is_first=not saved)
+
+    def begin(self, *, is_new_source: bool) -> None:
+        """Open the present file. Only a new source with `only-future-events` starts at its end."""
+        now = self._deps.clock.monotonic()
+        self._open_unseen_rotations(now)
+        self._check(now, is_first=is_new_source)
         self._skip_large_backlog()
 
     def reconfigure(self, config: LocalfileConfig) -> None:
@@ -160,14 +171,43 @@ class FollowedFile:
             for generation in self._generations:
                 generation.change_format(self._format())
 
+    def _target(self) -> str:
+        return os.path.realpath(self.path) if Path(self.path).is_symlink() else ""
+
+    def _places(self, former_target: str) -> list[Path]:
+        """The names under which the writer creates the file."""
+        return [Path(name) for name in dict.fromkeys((self.path, former_target, self._target())) if name]
+
+    def _candidates(self, saved: Position) -> Iterator[Path]:
+        places = self._places(saved.target)
+        yield from places
+        for place in places:
+            for entry in _entries(place.parent):
+                # An empty file has no first bytes to prove that its inode was not used again.
+                if entry.name.startswith(place.name) or (saved.head_bytes and entry.inode() == saved.inode):
+                    yield Path(entry.path)
+
+    def _open_unseen_rotations(self, now: float) -> None:
+        """Open the generations that began and ended while the agent did not run, oldest first."""
+        if not self._generations:
+            return
+        newest = self._generations[-1]
+        written_ns, unseen = os.fstat(newest.descriptor).st_mtime_ns, []
+        if (present := read_head(self.path)) and present[0].st_ino == newest.inode:
+            return
+        for place in self._places(newest.target):
+            for entry in _entries(place.parent):
+                if is_rotated_name(entry.name, place.name) and (rotated := read_head(entry.path)):
+                    status, head = rotated
+                    if status.st_mtime_ns > written_ns and is_text(head):
+                        unseen.append((status.st_mtime_ns, entry.path, (status.st_dev, status.st_ino)))
+        for _, path, identity in sorted(unseen):
+            if identity not in self._owners and (descriptor := _open_regular(Path(path))) is not None:
+                self._append(Generation(descriptor, 0, self._format(), newest.target), now)
+
     def _find(self, saved: Position) -> int | None:
-        folder = Path(self.path).parent
-        name = Path(self.path).name
-        names = [name]
-        with contextlib.suppress(OSError):
-            names += sorted(entry for entry in os.listdir(folder) if entry.startswith(name) and entry != name)
-        for candidate in names[:MAX_FILES]:
-            descriptor = _open_regular(folder / candidate)
+        for candidate in self._candidates(saved):
+            descriptor = _open_regular(candidate)
             if descriptor is None:
                 continue
             status = os.fstat(descriptor)
@@ -240,7 +280,7 @@ class FollowedFile:
                 self._append(moved, now)
             return
         start = _behind_newline(descriptor, status.st_size) if at_end else 0
-        self._append(Generation(descriptor, start, self._format()), now)
+        self._append(Generation(descriptor, start, self._format(), self._target()), now)
 
     def _append(self, generation: Generation, now: float) -> None:
         for older in self._generations:
@@ -278,7 +318,7 @@ class FollowedFile:
         self._log("INFO", f"File '{self.path}' was truncated. Reading it from its start.")
         descriptor = os.dup(cut.descriptor)
         cut.close()
-        self._generations[-1] = Generation(descriptor, 0, self._format())
+        self._generations[-1] = Generation(descriptor, 0, self._format(), cut.target)
 
     def read(self, now: float, room: int) -> int:
         """Offer at most `room` events from one chunk of each generation; returns their number."""
@@ -306,6 +346,9 @@ class FollowedFile:
                 generation.ready.extend(generation.format.finish())
             elif generation.is_overdue(now):
                 generation.ready.extend(generation.format.finish())
+        if generation.splitter.dropped and not self._has_binary_lines:
+            self._has_binary_lines = True
+            self._log("WARNING", f"File '{self.path}' has lines with a NUL byte. These lines are not sent.")
         offered = 0
         while generation.ready and offered < room:
             text = generation.ready.popleft()
@@ -348,6 +391,10 @@ class FollowedFile:
         """True when the path has no file and no old generation left."""
         return not self._generations
 
+    def written_at(self) -> float:
+        """The Unix time of the last write to an open generation; 0 without any."""
+        return max((os.fstat(one.descriptor).st_mtime for one in self._generations), default=0.0)
+
     def is_idle(self, now: float) -> bool:
         """True when nothing was read for IDLE_S and no data waits."""
         return not self.has_more() and all(now - one.read_at > IDLE_S for one in self._generations)
@@ -387,6 +434,15 @@ def _open_regular(path: Path) -> int | None:
         return descriptor
     os.close(descriptor)
     return None
+
+
+def _entries(folder: Path) -> list[os.DirEntry[str]]:
+    """The entries of a folder; none if it cannot be listed."""
+    try:
+        with os.scandir(folder) as entries:
+            return list(entries)
+    except OSError:
+        return []
 
 
 def read_head(path: str) -> tuple[os.stat_result, bytes] | None:

@@ -18,6 +18,8 @@ import re
 import time
 from collections.abc import Iterable
 from dataclasses import dataclass
+from pathlib import PurePath
+from typing import NamedTuple
 
 MAX_LINE_BYTES = 65278
 """The longest text that fits into one message."""
@@ -49,6 +51,8 @@ class Splitter:
     def __init__(self, offset: int) -> None:
         self._offset = offset
         self._partial = bytearray()
+        self.dropped = 0
+        """Number of lines with a NUL byte."""
 
     @property
     def offset(self) -> int:
@@ -70,14 +74,18 @@ class Splitter:
             start = newline + 1
         self._keep(data[start:])
         self._offset += len(data)
-        return [line for line in lines if b"\0" not in line.text]
+        return self._without_binary(lines)
 
     def finish(self) -> list[LogLine]:
         """The last line of a file that will not grow any more, even without its newline."""
         if not self._partial:
             return []
-        line = self._complete(self._offset)
-        return [] if b"\0" in line.text else [line]
+        return self._without_binary([self._complete(self._offset)])
+
+    def _without_binary(self, lines: list[LogLine]) -> list[LogLine]:
+        texts = [line for line in lines if b"\0" not in line.text]
+        self.dropped += len(lines) - len(texts)
+        return texts
 
     def _keep(self, piece: bytes) -> None:
         left = MAX_LINE_BYTES + 1 - len(self._partial)
@@ -99,7 +107,7 @@ def too_long_text(path: str, line: LogLine) -> str:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Position:
     """The position up to which a file was sent. Inode and first bytes identify the file, so that a rotation is
-    noticed."""
+    noticed. `target` is the file behind `path` if that is a symbolic link."""
 
     path: str
     device: int
@@ -107,9 +115,17 @@ class Position:
     offset: int
     head_bytes: int
     head_sha1: str
+    target: str = ""
 
 
-def position(path: str, device: int, inode: int, offset: int, head: bytes) -> Position:
+class FilePattern(NamedTuple):
+    """`<location>` and `<exclude>` of a source."""
+
+    location: str
+    exclude: str
+
+
+def position(path: str, device: int, inode: int, offset: int, head: bytes, target: str = "") -> Position:
     """The position `offset` in `path`. `head` holds the first bytes; only those before `offset` are used."""
     known = head[: min(HEAD_BYTES, offset)]
     return Position(
@@ -119,6 +135,7 @@ def position(path: str, device: int, inode: int, offset: int, head: bytes) -> Po
         offset=offset,
         head_bytes=len(known),
         head_sha1=hashlib.sha1(known, usedforsecurity=False).hexdigest(),
+        target=target,
     )
 
 
@@ -149,6 +166,7 @@ def encode_positions(positions: Iterable[Position]) -> bytes:
             "offset": one.offset,
             "head_bytes": one.head_bytes,
             "head_sha1": one.head_sha1,
+            "target": one.target,
         }
         for one in positions
     ]
@@ -169,19 +187,32 @@ def _decode_entry(entry: object) -> Position:
     numbers = {name: entry.get(name) for name in ("device", "inode", "offset", "head_bytes")}
     if not all(type(number) is int and number >= 0 for number in numbers.values()):
         raise ValueError("a position holds a wrong number")
-    path, head_sha1 = entry.get("path"), entry.get("head_sha1")
-    if not isinstance(path, str) or not isinstance(head_sha1, str):
+    path, head_sha1, target = entry.get("path"), entry.get("head_sha1"), entry.get("target", "")
+    if not (isinstance(path, str) and isinstance(head_sha1, str) and isinstance(target, str)):
         raise ValueError("a position holds a wrong text")
-    return Position(path=path, head_sha1=head_sha1, **{k: int(str(v)) for k, v in numbers.items()})
+    return Position(
+        path=path, head_sha1=head_sha1, target=target, **{k: int(str(v)) for k, v in numbers.items()}
+    )
 
 
 _DIRECTIVE = re.compile(r"%[A-Za-z%]")
+_ROTATED = re.compile(r"[._-][0-9][0-9T._:-]*")
 _MAGIC = re.compile(r"[*?\[]")
 
 
 def expand_date(pattern: str, local_time: time.struct_time) -> str:
     """`pattern` with the values of `local_time` for its strftime directives (`%Y`, `%m`, `%d`, …)."""
     return _DIRECTIVE.sub(lambda match: time.strftime(match[0], local_time), pattern)
+
+
+def could_match(pattern: str, path: str) -> bool:
+    """True when `pattern` names `path` at some date."""
+    return PurePath(path).match(re.sub(r"\*+", "*", _DIRECTIVE.sub("*", pattern)))
+
+
+def is_rotated_name(name: str, of: str) -> bool:
+    """True when `name` is the file name `of` with a number or a date, such as `app.log.2` or `app.log-20260105`."""
+    return name.startswith(of) and _ROTATED.fullmatch(name, len(of)) is not None
 
 
 def is_glob(pattern: str) -> bool:
