@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.agent import response_serve
+from garrison.agent import response_serve, response_store
 from garrison.agent.commands import AgentLogLine
 from garrison.agent.response_serve import Responder
 from tests.support.clock import FakeClock
@@ -42,11 +42,15 @@ class Rig:
         self.clock = FakeClock()
         self.told: list[AgentLogLine] = []
         self.restarts = 0
-        (home / "active-response/bin").mkdir(parents=True)
-        (home / "etc/shared").mkdir(parents=True)
+        self.refused: list[tuple[str, str]] = []
+        (home / "active-response/bin").mkdir(parents=True, exist_ok=True)
+        (home / "etc/shared").mkdir(parents=True, exist_ok=True)
         (home / "etc/shared/ar.conf").write_text("block15 - block - 15\nonce0 - once - 0\ngone5 - gone - 5\n")
         self.program("block", PROGRAM.format(said=self.said))
-        self.responder = Responder(home, self.clock, self.told.append, self._restart)
+        self.responder = Responder(
+            home, self.clock, self.told.append, self._restart, lambda *said: self.refused.append(said)
+        )
+        self.responder.start()
 
     def _restart(self) -> None:
         self.restarts += 1
@@ -81,7 +85,7 @@ def test_an_active_response_is_not_repeated_and_is_reverted(tmp_path: Path) -> N
         rig = Rig(tmp_path)
         rig.order("block15")
         await until(lambda: rig.commands == ["add", "continue"])
-        await until(lambda: rig.responder._active)
+        await until(lambda: rig.responder.active)
         rig.order("block15")
         await until(lambda: rig.commands == ["add", "continue", "add", "abort"])
 
@@ -103,17 +107,16 @@ def test_repeated_offenders_get_longer_timeouts(tmp_path: Path) -> None:
         waited = []
         for times in range(1, 5):
             rig.order("block15")
-            await until(lambda: rig.responder._active)
-            began = rig.clock.monotonic()
+            await until(lambda: rig.responder.active)
+            began = rig.clock.now().timestamp()
 
             async def taken_back(times: int = times) -> bool:
                 await rig.clock.advance(5)
                 return rig.commands.count("delete") == times
 
-            while rig.responder._active:
-                await rig.clock.advance(5)
-            waited.append(rig.clock.monotonic() - began)
+            waited.append(rig.responder._store.earliest(()).due - began)
             await until(taken_back)
+            await until(lambda: not rig.responder.active)
         await rig.responder.end()
         assert waited == [15, 60, 120, 120]
 
@@ -124,7 +127,7 @@ def test_the_end_reverts_responses(tmp_path: Path) -> None:
     async def scene() -> None:
         rig = Rig(tmp_path)
         rig.order("block15")
-        await until(lambda: rig.responder._active)
+        await until(lambda: rig.responder.active)
         await rig.responder.end()
         assert rig.commands == ["add", "continue", "delete"]
         assert "(1314): Shutdown received. Deleting responses." in rig.texts()
@@ -142,7 +145,7 @@ def test_a_program_that_reads_to_the_end_and_has_no_keys(
         rig.program("once", f"#!/bin/sh\ncat >> {rig.said}\n")
         rig.order("once0")
         await until(lambda: rig.commands == ["add"])
-        await until(lambda: not rig.responder._tasks)
+        await until(lambda: not rig.responder._workers)
         await rig.responder.end()
         assert rig.commands == ["add"]
 
@@ -157,7 +160,7 @@ def test_a_program_that_hangs_is_killed(tmp_path: Path, monkeypatch: pytest.Monk
         rig.program("once", "#!/bin/sh\nexec sleep 600\n")
         rig.order("once0")
         await until(lambda: "did not end within" in rig.texts())
-        await until(lambda: not rig.responder._tasks)
+        await until(lambda: not rig.responder._workers)
 
     play(scene)
 
@@ -180,6 +183,13 @@ def test_refused_orders_are_logged(tmp_path: Path) -> None:
         rig.order("restart-wazuh0")
         assert len(rig.told) == told
         assert rig.restarts == 0
+        assert [reason for _, reason in rig.refused] == [
+            "its program is missing",
+            "ar.conf does not name it",
+            "the order is invalid",
+            "its program cannot be started",
+            *["active responses are switched off"] * 2,
+        ]
 
     play(scene)
 
@@ -189,5 +199,107 @@ def test_the_agent_itself_is_restarted(tmp_path: Path) -> None:
         rig = Rig(tmp_path)
         rig.order("restart-wazuh0")
         assert rig.restarts == 1
+
+    play(scene)
+
+
+async def killed(rig: Rig) -> Rig:
+    """Return the responder of the next start, after this one has ended without reverting anything."""
+    await until(lambda: rig.responder.active and not rig.responder._workers)
+    await rig.responder._task_set.end()
+    rig.responder._store.close()
+    return Rig(rig.home)
+
+
+def test_a_timeout_survives_a_kill(tmp_path: Path) -> None:
+    async def scene() -> None:
+        rig = Rig(tmp_path)
+        rig.order("block15")
+        rig = await killed(rig)
+        rig.order("block15")
+        await until(lambda: not rig.responder._workers)
+        assert rig.commands == ["add", "continue", "add", "abort"]
+        await rig.clock.advance(15)
+        await until(lambda: not rig.responder.active)
+        assert rig.commands[4:] == ["delete"]
+        await rig.responder.end()
+
+    play(scene)
+
+
+def test_a_reboot_reverts_responses_at_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def scene() -> None:
+        rig = Rig(tmp_path)
+        rig.order("block15")
+        (tmp_path / "boot_id").write_text("another")
+        monkeypatch.setattr(response_store, "_BOOT_ID", tmp_path / "boot_id")
+        rig = await killed(rig)
+        await until(lambda: not rig.responder.active)
+        assert rig.commands == ["add", "continue", "delete"]
+        await rig.responder.end()
+
+    play(scene)
+
+
+def test_300_addresses_are_all_blocked_and_released(tmp_path: Path) -> None:
+    async def scene() -> None:
+        rig = Rig(tmp_path)
+        rig.program("block", PROGRAM.format(said=rig.said).replace("203.0.113.7", "'$$'"))
+        for _ in range(300):
+            rig.order("block15")
+        await until(lambda: not rig.responder._workers)
+        assert (rig.responder.active, rig.refused) == (300, [])
+        await rig.clock.advance(15)
+        await until(lambda: not rig.responder.active)
+        assert rig.commands.count("continue") == rig.commands.count("delete") == 300
+        await rig.responder.end()
+
+    play(scene)
+
+
+def test_equal_orders_at_the_same_time_block_once(tmp_path: Path) -> None:
+    async def scene() -> None:
+        rig = Rig(tmp_path)
+        for _ in range(5):
+            rig.order("block15")
+        await until(lambda: not rig.responder._workers)
+        assert rig.commands.count("continue") == 1
+        await rig.responder.end()
+
+    play(scene)
+
+
+def test_full_queues_and_failed_programs_are_reported(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert response_store.MAX_TIMED_RESPONSES >= 100_000
+    monkeypatch.setattr(response_serve, "MAX_TIMED_RESPONSES", 0)
+    monkeypatch.setattr(response_serve, "MAX_WAITING_BYTES", 100)
+
+    async def scene() -> None:
+        rig = Rig(tmp_path)
+        rig.program("once", "#!/bin/sh\nexit 3\n")
+        for command in ("block15", "once0", "once0"):
+            rig.order(command)
+        await until(lambda: not rig.responder._workers)
+        assert rig.refused == [
+            ("once0", "too many orders wait"),
+            ("block15", "0 responses wait for their timeout"),
+            ("once0", "its program ended with status 3"),
+        ]
+        await rig.responder.end()
+
+    play(scene)
+
+
+def test_responses_work_with_a_damaged_file(tmp_path: Path) -> None:
+    async def scene() -> None:
+        (tmp_path / "queue").mkdir()
+        (tmp_path / "queue/active-responses.db").write_text("not a database")
+        rig = Rig(tmp_path)
+        rig.order("block15")
+        await until(lambda: rig.responder.active)
+        await rig.responder.end()
+        assert rig.commands == ["add", "continue", "delete"] and "are not reverted" in rig.texts()
 
     play(scene)

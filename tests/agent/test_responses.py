@@ -57,7 +57,7 @@ def test_the_table() -> None:
         "huge1",
     ]
     assert table[2] == ResponseEntry(name="firewall-drop600", executable="firewall-drop", timeout_s=600)
-    assert table[-1].timeout_s == 7 * 24 * 3600
+    assert table[-1].timeout_s > 7 * 24 * 3600
 
 
 def test_an_order_names_its_program() -> None:

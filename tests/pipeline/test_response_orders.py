@@ -19,6 +19,8 @@ from garrison.ground.tasks import Stop, start
 from garrison.pipeline.response_orders import AGENT_BURST, RuleOrders
 from garrison.pipeline.response_serve import MAX_OF_TARGET, MAX_TRIES, ResponseSender
 from garrison.registry.statuses.model import AgentStatus
+from garrison.wire.event_line import decode_event
+from garrison.wire.response_order import encode_refusal
 from tests.alerts.samples import event, verdict
 from tests.support.clock import FakeClock
 
@@ -63,7 +65,7 @@ def test_each_sender_has_an_allowance(caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level(logging.WARNING):
         for _ in range(AGENT_BURST + 500):
             orders.consider(loud, None)
-    assert len(given) == AGENT_BURST
+    assert (len(given), orders.dropped) == (AGENT_BURST, 500)
     assert len(caplog.records) == 1 and "too many at a time for logs of agent 001" in caplog.text
     orders.consider(quiet, None)
     assert given[-1].target == "002"
@@ -117,5 +119,19 @@ def test_orders_for_one_that_never_comes_are_bounded_and_keep_nobody_waiting(tmp
         assert [identity for identity, _ in played.sent] == ["002", "001", "002"]
         stop.set()
         await running
+
+    asyncio.run(play())
+
+
+def test_refusals_of_agents_and_of_this_host_count_as_missed(tmp_path: Path) -> None:
+    async def play() -> None:
+        clock = FakeClock()
+        work = responding(Played(), clock, tmp_path)
+        work.note_refusal("001", decode_event(encode_refusal("it's\nodd", "its program is missing")).text)
+        work.note_refusal("001", b"another line")
+        assert work.missed == 1
+        work.take(order("000"))
+        await clock.advance(0.1)
+        assert work.missed == 2
 
     asyncio.run(play())

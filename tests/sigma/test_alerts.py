@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import json
 from pathlib import Path
+from typing import Any
 
 from garrison.alerts.record import Context
 from garrison.alerts.response import ResponseOrder
@@ -27,10 +29,12 @@ RESPONSES = (
 )
 
 
-def play(folder: Path, lab: SigmaLab, count: int) -> tuple[list[dict], list[str]]:
+def play(folder: Path, lab: SigmaLab, count: int, **lookups: Any) -> tuple[list[dict], list[str]]:
     """Send the line `count` times; return the alerts and the names of the ordered responses."""
     clock, given = FakeClock(), list[ResponseOrder]()
-    context = Context(manager_name="gate", mitre=lambda mark: {"id": [each.decode() for each in mark.ids]})
+    context = Context(
+        manager_name="gate", mitre=lambda mark: {"id": [each.decode() for each in mark.ids]}, **lookups
+    )
 
     async def send() -> None:
         sink = AlertSink(folder, SinkPlan(archives_json=True), context, clock)
@@ -87,3 +91,14 @@ def test_the_tree_still_sees_brute_force(tmp_path: Path) -> None:
 def test_each_event_of_a_batch_orders_its_own_responses(tmp_path: Path) -> None:
     assert play(tmp_path / "tree", SigmaLab(), 2)[1] == ["any0"] * 2
     assert play(tmp_path / "pairs", SigmaLab(*RULES), 2)[1] == ["any0", "mild0"] * 2
+
+
+def test_an_alert_that_cannot_be_formatted_costs_no_other_alert_or_response(tmp_path: Path) -> None:
+    calls = itertools.count()
+
+    def labels(agent: str) -> None:
+        if next(calls) < 2:
+            raise ValueError("a bug")
+
+    alerts, responses = play(tmp_path, SigmaLab(*RULES), 3, labels=labels)
+    assert [alert["rule"]["id"] for alert in alerts] == ["300001"] * 2 and responses.count("mild0") == 3

@@ -16,9 +16,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-MAX_TIMEOUT_S = 7 * 24 * 3600
-"""Halving it ends long blocks early; doubling it keeps a wrongly blocked address for longer."""
-
 _EXECUTABLE = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,99}")
 _RESTARTS = frozenset({"restart-wazuh0", "restart-ossec0", "restart-wazuh"})
 
@@ -40,7 +37,7 @@ def decode_table(text: str) -> list[ResponseEntry]:
         if len(parts) != 3 or not is_plain_executable(parts[1]):
             continue
         if parts[2].isascii() and parts[2].isdigit() and len(parts[2]) <= 9:
-            timeout_s = min(int(parts[2]), MAX_TIMEOUT_S)
+            timeout_s = int(parts[2])
             entries.append(ResponseEntry(name=parts[0], executable=parts[1], timeout_s=timeout_s))
     return entries
 

@@ -47,6 +47,7 @@ from garrison.ground.entropy import Entropy
 from garrison.ground.errors import ConfigError, StoreError
 from garrison.ground.log import OssecFormatter, add_file
 from garrison.ground.tasks import Stop, TaskSet, every, first_of
+from garrison.wire.response_order import encode_refusal
 
 
 class RunOutcome(Enum):
@@ -112,12 +113,14 @@ class AgentRun:
         collecting = Stop()
         try:
             self._driver.do(self._driver.session.start(self._clock.monotonic()))
+            self._responder.start()
             collector = self._task_set.start(self._collector.run(collecting), name="collect")
             timers = self._task_set.start(self._driver.run(self._state.write_changed_status), name="timers")
             reloads = self._task_set.start(self._reload_on(reload), name="reload")
             self._start_periodic_work(collecting)
             await self._wait_for_end(stop, [collector, timers, reloads])
             collecting.set()
+            self._responder.refuse_waiting()
             await self._scans.end()
             await asyncio.wait({collector})
             if stop.is_set():
@@ -147,7 +150,9 @@ class AgentRun:
         self._driver = AgentSessionDriver(
             session, self._link, buffer, self._spool, self._clock, self._log, self._perform
         )
-        self._responder = Responder(self._home, self._clock, self._log.write, self._order_restart)
+        self._responder = Responder(
+            self._home, self._clock, self._log.write, self._order_restart, self._report_refusal
+        )
         self._queue = LocalQueue(self._home / "queue/sockets/queue", self._driver.offer)
         self._queue.open()
         self._collector = self._make_collector(config)
@@ -288,6 +293,9 @@ class AgentRun:
             self._configuration.reload()
         elif reply.after is ActionAfterReply.SCAN_FILES:
             self._scans.order(RESTART_SCAN)
+
+    def _report_refusal(self, command: str, reason: str) -> None:
+        self._driver.offer(QueuedEvent(encode_refusal(command, reason)))
 
     def _order_restart(self) -> None:
         wait_s = self._restart_locked_until - self._clock.monotonic()

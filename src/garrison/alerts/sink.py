@@ -6,7 +6,6 @@ import asyncio
 import logging
 from collections.abc import Iterable
 from datetime import tzinfo
-from itertools import starmap
 from pathlib import Path
 
 from garrison.alerts.batch import RecordBatch
@@ -42,6 +41,8 @@ class AlertSink(OutputBuffers):
     ) -> None:
         """`unwritten` is the file for records that cannot be written before the end; without it they are lost."""
         super().__init__(logs, plan, clock, zone, disk or SystemDisk(), offload, unwritten)
+        self.failed = 0
+        """Number of verdicts whose records could not be formatted."""
         self._batch = RecordBatch(plan, context, zone, self._tally)
         self._spool_lines = SpoolLines(context, int(clock.now().timestamp() * 1e6))
         self._offset_store = self._stores.get(ALERTS_TEXT) or self._stores.get(ALERTS_JSON)
@@ -61,8 +62,16 @@ class AlertSink(OutputBuffers):
             self._rotate(self._clock.now())
         batch = self._batch
         batch.begin(self._offset_store.offset if self._offset_store else 0)
+        lines: list[bytes | None] = []
         try:
-            return list(starmap(batch.add, verdicts))
+            for verdict, event_id in verdicts:
+                try:
+                    lines.append(batch.add(verdict, event_id))
+                except Exception:  # a bug that one event triggers must not cost the others their alerts
+                    self.failed += 1
+                    lines.append(None)
+                    log.exception("The records of an event could not be formatted.")
+            return lines
         finally:
             for stream, records in batch.records.items():
                 if records:

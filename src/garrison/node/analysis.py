@@ -93,6 +93,13 @@ class Analysis:
         if self.process is not None:
             self.process.give, self.process.ask = responding.take, responding.ask
 
+    @property
+    def dropped_responses(self) -> int:
+        """The number of responses that the analysis did not order; see `RuleOrders.dropped`."""
+        if self.process is not None:
+            return self.process.events.figures.dropped_responses
+        return self._rule_orders.dropped if self._rule_orders else 0
+
     def _connected(self) -> ResponseSender:
         assert self._responding is not None, "events come after `connect`"
         return self._responding

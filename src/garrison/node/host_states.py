@@ -18,6 +18,7 @@ from garrison.vulnerabilities.folder_store import VulnerabilityFolder
 from garrison.vulnerabilities.questions import FindingFilter, ListFindings
 from garrison.vulnerabilities.serve import VulnerabilityService
 from garrison.wire.event_line import agent_in
+from garrison.wire.response_order import REFUSAL_LOCATION
 
 if TYPE_CHECKING:
     from garrison.node.assemble import Node
@@ -44,6 +45,8 @@ def make_host_states(node: Node) -> HostStates:
         for event in events:
             if event[0] in QUEUES and (agent := agent_in(event[1])):
                 hosts.take(agent, event[0], event[2], event[3])
+            elif event[1].endswith(REFUSAL_LOCATION) and (agent := agent_in(event[1])):
+                node.responding.note_refusal(agent, event[2])
 
     deps = HostDependencies(
         link=node.link,

@@ -145,7 +145,10 @@ class NodeStatus:
             failed=analysis.pipeline.failed,
             unfinished=analysis.pipeline.unfinished,
             rules=analysis.ruleset_reloader.rules,
-            responses={"sent": node.responding.sent, "missed": node.responding.missed},
+            responses={
+                "sent": node.responding.sent,
+                "missed": node.responding.missed + analysis.dropped_responses,
+            },
             forgotten=dict(analysis.ruleset_reloader.forgotten()),
             processes=processes,
             outputs=node.outputs.statuses(),

@@ -45,6 +45,8 @@ class RuleOrders:
         self._agent_limit = RateLimit(burst=AGENT_BURST, per_s=AGENT_PER_S)
         self._node_limit = RateLimit(burst=NODE_BURST, per_s=NODE_PER_S)
         self._log_limit = RateLimit(burst=1, per_s=LOGGED_PER_S)
+        self.dropped = 0
+        """Number of responses that were not ordered, because of a rate limit or an invalid value."""
         self.use(config)
 
     def use(self, config: ManagerConfig) -> None:
@@ -65,11 +67,13 @@ class RuleOrders:
         agent, now = verdict.event.agent_id.decode("latin-1"), self._clock.monotonic()
         rule = verdict.rule.id if verdict.rule is not None else 0
         if not (self._agent_limit.allows(agent, now) and self._node_limit.allows("", now)):
+            self.dropped += len(ordered)
             self._log_dropped(f"rule {rule}: too many at a time for logs of agent {agent}", "many", now)
             return
         try:
             orders = self._responses.orders(verdict, ordered, alert or self._line_of(verdict))
         except ResponseRefused as reason:
+            self.dropped += len(ordered)
             self._log_dropped(f"rule {rule}, agent {agent}: {reason}", "withheld", now)
             return
         for order in orders:

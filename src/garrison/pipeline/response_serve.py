@@ -20,10 +20,11 @@ from garrison.cluster.control.delivery_client import Delivery
 from garrison.config.model import RespondingConfig
 from garrison.ground.clock import Clock
 from garrison.ground.limits.rate import RateLimit
+from garrison.ground.log import printable
 from garrison.ground.tasks import Stop, TaskSet
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire import control
-from garrison.wire.response_order import encode_table, order_for
+from garrison.wire.response_order import decode_refusal, encode_table, order_for
 
 MAX_ORDERS = 4_096
 """Orders in progress. Halving it drops some when many hosts are attacked; doubling it needs more memory."""
@@ -62,7 +63,9 @@ class ResponseSender:
         self._delivery = delivery
         self._status_table = status_table
         self._clock = clock
-        self._own = Responder(home, clock, _write_log, restart)
+        self._own = Responder(
+            home, clock, _write_log, restart, lambda name, why: self._miss(name, MANAGER, why)
+        )
         self._task_set = TaskSet("responses")
         self._sending = asyncio.Semaphore(MAX_SENDING)
         self._of_target: Counter[str] = Counter()
@@ -70,7 +73,7 @@ class ResponseSender:
         self.sent = 0
         """Number of agents and hosts that got an order."""
         self.missed = 0
-        """Number of orders that reached no target or were too many."""
+        """Number of orders that reached no target, were too many, or that their target did not carry out."""
 
     def use(self, config: RespondingConfig) -> None:
         """Uses this configuration for the responses that run on this host."""
@@ -79,10 +82,15 @@ class ResponseSender:
     def take(self, order: ResponseOrder) -> None:
         """Carries out the order in the background. It is dropped and counted when too many are in progress."""
         if len(self._task_set) >= MAX_ORDERS or self._of_target[order.target] >= MAX_OF_TARGET:
-            self._miss(order, "too many orders are in progress")
+            self._miss(order.name, order.target, "too many orders are in progress")
             return
         self._of_target[order.target] += 1
         self._task_set.start(self._carry_out(order), name=order.name)
+
+    def note_refusal(self, agent: str, text: bytes) -> None:
+        """Counts an order that an agent reports as not carried out. `text` is an event from REFUSAL_LOCATION."""
+        if refusal := decode_refusal(text):
+            self._miss(refusal[0], agent, refusal[1])
 
     def ask(self, request: DumpRequest) -> None:
         """Asks an agent for all results of a policy in the background. A dropped request is repeated at the next scan."""
@@ -95,6 +103,7 @@ class ResponseSender:
 
     async def run(self, stop: Stop) -> None:
         """Runs until `stop`, then reverts the responses that are active on this host."""
+        self._own.start()
         await stop.wait()
         await self._task_set.end()
         await self._own.end()
@@ -108,7 +117,7 @@ class ResponseSender:
                 del self._of_target[order.target]
         self.sent += reached
         if not reached:
-            self._miss(order, "the agent is not connected, or its node does not answer")
+            self._miss(order.name, order.target, "the agent is not connected, or its node does not answer")
 
     async def _reach(self, order: ResponseOrder) -> int:
         """Number of agents and hosts that got the order."""
@@ -143,10 +152,10 @@ class ResponseSender:
                 groups.setdefault(payload, []).append(status.id)
         return [(control.encode_execd(payload), identities) for payload, identities in groups.items()]
 
-    def _miss(self, order: ResponseOrder, why: str) -> None:
+    def _miss(self, name: str, target: str, why: str) -> None:
         self.missed += 1
-        if self._log_limit.allows(why, self._clock.monotonic()):
-            log.warning("Active response %s for %s is lost: %s", order.name, order.target, why)
+        if self._log_limit.allows(target, self._clock.monotonic()):
+            log.warning("Active response %s for %s is lost: %s", printable(name), target, printable(why))
 
 
 def _write_log(line: AgentLogLine) -> None:

@@ -103,3 +103,23 @@ def order_for(version: str | None, payload: bytes, old: bytes) -> bytes | None:
         for sign, hidden in _SHELL_SIGNS.items():
             payload = payload.replace(sign, hidden)
     return payload
+
+
+REFUSAL_LOCATION = b"wazuh-execd"
+_REFUSAL = re.compile(rb"ossec: Active response not carried out: '([^']{0,200})': (.{1,200})\.")
+
+
+def encode_refusal(command: str, reason: str) -> bytes:
+    """The event with which Garrison's agent reports an order that it refused, or whose program failed."""
+    name = re.sub(r"[^!-&(-~]", "?", command[:200])
+    return b"1:%b:ossec: Active response not carried out: '%b': %b." % (
+        REFUSAL_LOCATION,
+        name.encode(),
+        reason.encode(),
+    )
+
+
+def decode_refusal(text: bytes) -> tuple[str, str] | None:
+    """The command and the reason in the text of such an event; None for another text."""
+    match = _REFUSAL.fullmatch(text)
+    return (match[1].decode("latin-1"), match[2].decode("latin-1")) if match else None

@@ -354,6 +354,7 @@ class AnalyzerFigures(Message, frozen=True):
     reason: str
     fault: str
     faults: tuple[str, ...]
+    dropped_responses: Count = 0
 
 
 class WatchAlerts(Message, frozen=True):

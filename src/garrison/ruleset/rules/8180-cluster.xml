@@ -73,6 +73,14 @@
     </mitre>
     <group>agents_lost,service_availability,pci_dss_10.6.1,pci_dss_10.2.6,</group>
   </rule>
+
+  <rule id="201509" level="7">
+    <if_sid>201500</if_sid>
+    <match>^ossec: Active response not carried out: </match>
+    <options>no_ar</options>
+    <description>An agent did not carry out an active response.</description>
+    <group>active_response,</group>
+  </rule>
 </group>
 
 <group name="ossec,agent_buffer,">

@@ -160,6 +160,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
                 reason=outputs.reason(),
                 fault=ruleset_reloader.fault,
                 faults=ruleset_reloader.faults,
+                dropped_responses=self._orders.dropped,
             )
         )
 
