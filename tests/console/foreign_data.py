@@ -210,6 +210,7 @@ def _ruleset(word: str) -> dict[str, Any]:
     fault = {"file": word, "line": 1, "column": 1, "severity": "error", "what": word, "expected": word}
     return {
         "GET /rules": listed(rule),
+        "GET /x/v1/rules": listed(rule),
         "GET /decoders": listed(
             {"name": word, "details": {**details, "parent": word}, "position": 1, **place}
         ),
@@ -243,6 +244,7 @@ def _alerts(word: str) -> dict[str, Any]:
         "GET /x/v1/alerts": listed(alert, nodes={word: {"matched": 1, "fault": word}}),
         "GET /x/v1/events": listed(alert, nodes={word: {"matched": 1, "fault": word}}),
         "GET /x/v1/events/count": {**GROUPED, "groups": [{**GROUPED["groups"][0], "values": [word, word]}]},
+        "GET /x/v1/alerts/count": {**GROUPED, "groups": [{**GROUPED["groups"][0], "values": ["10", word]}]},
         "GET /x/v1/alerts/histogram": {**COUNTED, "rules": rules, "agents": agents},
     }
 

@@ -11,6 +11,7 @@ from garrison.config.home import Home
 from garrison.registry.enrollment_store import EnrollOrder
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
+from garrison.shared.group_store import GroupStore, GroupVersion, Versions
 from garrison.wire.keepalive import Keepalive
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.memory_fabric import Hub
@@ -21,7 +22,7 @@ def test_a_keepalive_that_says_nothing_new_moves_the_time(tmp_path: Path) -> Non
         hub, clock = Hub(), FakeClock()
         status_table = AgentStatusTable(hub.link("a"), "a", clock)
         registry = Registry(hub.link("a"), Home(tmp_path), clock, SeededEntropy(), status_table.get)
-        agents = LocalAgents(registry, status_table, manager_row("gate", "a"))
+        agents = LocalAgents(registry, status_table, manager_row("gate", "a"), GroupStore(tmp_path))
         agent = await registry.enroll(EnrollOrder(name="web01"))
         status_table.record_startup(agent.id, "s1", "v4.14.7")
         status_table.record_keepalive(agent.id, "s1", Keepalive(uname="Linux"), synced=True)
@@ -32,5 +33,32 @@ def test_a_keepalive_that_says_nothing_new_moves_the_time(tmp_path: Path) -> Non
         assert before is not None and after is not None
         assert after.last_keepalive == before.last_keepalive + 30
         assert [each.name for each in agents.index().agents] == ["gate", "web01"]
+
+    asyncio.run(scene())
+
+
+def test_a_silent_agent_is_not_synced_after_its_group_has_changed(tmp_path: Path) -> None:
+    def with_conf(text: bytes) -> Versions:
+        return Versions(groups={"default": GroupVersion(digests={}, files={"agent.conf": text}, left_out={})})
+
+    def synced() -> tuple[bool, bool]:
+        status = agents.status("001")
+        assert status is not None
+        return status.group_synced, agents.index().traits[1].status.group_synced
+
+    hub, clock, groups = Hub(), FakeClock(), GroupStore(tmp_path)
+    status_table = AgentStatusTable(hub.link("a"), "a", clock)
+    registry = Registry(hub.link("a"), Home(tmp_path), clock, SeededEntropy(), status_table.get)
+    agents = LocalAgents(registry, status_table, manager_row("gate", "a"), groups)
+
+    async def scene() -> None:
+        await registry.enroll(EnrollOrder(name="web01"))
+        groups.use(with_conf(b"old"))
+        bundle = groups.bundle(("default",))
+        assert bundle is not None
+        status_table.record_keepalive("001", "s1", Keepalive(merged_sum=bundle.md5), synced=True)
+        assert synced() == (True, True)
+        groups.use(with_conf(b"new"))
+        assert synced() == (False, False)
 
     asyncio.run(scene())

@@ -66,7 +66,8 @@ class AgentCommands:
         identity = agent_id(asked.id)
         if identity == answers.MANAGER_ID:
             return AgentDetails(*astuple(self._manager_row()))
-        return answers.agent_details(self._deps.agent(identity), self._deps.status_table.get(identity))
+        agent, status = self._deps.agent(identity), self._deps.status_table.get(identity)
+        return answers.agent_details(agent, status, is_synced=self._deps.has_present_files(agent))
 
     @handler
     async def _agent_line(self, asked: ShowKeyLine) -> KeyLine:

@@ -68,7 +68,7 @@ def agent_row(agent: Agent, status: AgentStatus | None) -> ListedAgent:
     )
 
 
-def agent_details(agent: Agent, status: AgentStatus | None) -> AgentDetails:
+def agent_details(agent: Agent, status: AgentStatus | None, *, is_synced: bool) -> AgentDetails:
     """Return all known details of one agent."""
     found = status or AgentStatus(id=agent.id)
     return AgentDetails(
@@ -78,7 +78,7 @@ def agent_details(agent: Agent, status: AgentStatus | None) -> AgentDetails:
         merged_sum=found.merged_sum,
         last_keep_alive=int(found.last_keepalive) or None,
         groups=list(agent.groups),
-        synced=found.group_synced,
+        synced=is_synced,
     )
 
 

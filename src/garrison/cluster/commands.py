@@ -47,6 +47,15 @@ class CommandDependencies:
     reload: Callable[[], Awaitable[ReloadOutcome]]
     status: Callable[[], OwnStatus]
 
+    def has_present_files(self, agent: Agent) -> bool:
+        """Return True when the agent's last keepalive named the files that its groups have now."""
+        status, sums = self.status_table.get(agent.id), self.shared.group_store.sums
+        return (
+            status is not None
+            and status.group_synced
+            and not sums.is_outdated(agent.groups, status.merged_sum)
+        )
+
     def agent(self, identity: str) -> Agent:
         """Return the registered agent; `Refused` when there is none."""
         agent = self.registry.agent(identity)

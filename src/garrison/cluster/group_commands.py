@@ -77,9 +77,7 @@ class GroupCommands:
     @handler
     async def _group_synced(self, asked: ShowGroupSync) -> GroupSync:
         identity = agent_id(asked.id)
-        self._deps.agent(identity)
-        status = self._deps.status_table.get(identity)
-        return GroupSync(status is not None and status.group_synced)
+        return GroupSync(self._deps.has_present_files(self._deps.agent(identity)))
 
     @handler
     async def _agent_groups(self, asked: ShowMembership) -> GroupMember:

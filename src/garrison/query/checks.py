@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ipaddress
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -11,7 +10,7 @@ from enum import Enum, auto
 from functools import lru_cache
 from typing import Any
 
-from garrison.query.networks import MAPPED_PREFIX
+from garrison.query.networks import MAPPED_PREFIX, is_network
 from garrison.query.syntax import SEARCH, Clause, Condition, Dialect, OperatorError, QueryError, parse_query
 
 NUMBER = r"-?[0-9]{1,30}(?:\.[0-9]{1,18})?"
@@ -87,11 +86,10 @@ def check_of(clause: Clause, kind: FieldKind, dialect: Dialect, at: datetime | N
         return Check(
             Quantifier.NONE if clause.op == "=" else Quantifier.SOME, "exists", Reading.EXACT_TEXT, ("",)
         )
-    if op == "in":
-        try:
-            ipaddress.ip_network(value, strict=False)
-        except ValueError:
-            raise QueryError(f"'{value[:60]}' is not a network") from None
+    if op == "in" and not is_network(value):
+        raise QueryError(f"'{value[:60]}' is not a network")
+    if op == "=" and ":" in value and "/" not in value and is_network(value):
+        op = "in"  # an IPv6 address has many spellings, also in the lists of 4.x
     if op == "=" or op in _REVERSED:
         if kind is FieldKind.DATE:
             op, seconds = _date_comparison(op, value, at)

@@ -24,6 +24,15 @@ def _as_ipv6(network: str) -> ipaddress.IPv6Network:
     return ipaddress.IPv6Network(f"{MAPPED_PREFIX}{parsed.network_address}/{96 + parsed.prefixlen}")
 
 
+def is_network(text: str) -> bool:
+    """Return True for a network or an address without a zone."""
+    try:
+        _as_ipv6(text)
+    except ValueError:
+        return False
+    return "%" not in text
+
+
 def is_in_network(text: object, network: str) -> bool:
     """Return True when `text` is an address in the network. Raises `ValueError` for an invalid network."""
     wanted = _as_ipv6(network)

@@ -12,7 +12,6 @@ Source: spec/api.md 1.7.
 
 from __future__ import annotations
 
-import ipaddress
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -21,6 +20,7 @@ from typing import Annotated, Literal, cast
 from msgspec import Meta, Struct
 
 from garrison.ground.errors import GarrisonError
+from garrison.query.networks import is_network
 
 MAX_CHARS = 4096
 """Characters of a query. A longer one is refused."""
@@ -295,7 +295,7 @@ def _condition_of(field: str, op: Operator, value: str, quote: str) -> Condition
     is_equality, is_literal = op in ("=", "!="), quote == "'"
     if op == "~" and "*" in value and not is_literal:
         return Clause(field=field, op="like", value=f"*{_escaped(value, '?')}*")
-    if is_equality and not is_literal and _is_network(value):
+    if is_equality and not is_literal and _has_spellings(value):
         clause = Clause(field=field, op="in", value=value)
     elif is_equality and ((quote and value == "null") or (not is_literal and re.search(r"[*?]", value))):
         clause = Clause(field=field, op="like", value=_escaped(value))
@@ -312,15 +312,10 @@ def _escaped(value: str, signs: str = "") -> str:
     return re.sub(rf"[\\{signs}]", r"\\\g<0>", value)
 
 
-def _is_network(value: str) -> bool:
+def _has_spellings(value: str) -> bool:
     """Return True for a network, and for an IPv6 address, because that has many spellings."""
-    is_meant = _NETWORK.fullmatch(value) is not None
-    if not is_meant and (":" not in value or "%" in value):
-        return False
-    try:
-        ipaddress.ip_network(value, strict=False)
-    except ValueError:
-        if is_meant:
-            raise QueryError(f"'{value[:60]}' is not a network; write 10.0.0.0/8 or 2001:db8::/32") from None
-        return False
-    return True
+    if is_network(value):
+        return "/" in value or ":" in value
+    if _NETWORK.fullmatch(value):
+        raise QueryError(f"'{value[:60]}' is not a network; write 10.0.0.0/8 or 2001:db8::/32")
+    return False

@@ -22,6 +22,7 @@ _KNOWN = sorted(
     | {column.member for column in COPIED.values()}
     | {member for members in CHOSEN.values() for member in members}
 )
+_CERTAIN = ("timestamp", "rule.id", "rule.level", "agent.id")
 _SHORT_NAMES = {"user": "related.user", "ip": "related.ip", "address": "related.ip", "level": "rule.level"}
 
 
@@ -36,7 +37,8 @@ def doubtful_fields(
     return [
         field
         for field in dict.fromkeys((*named, *by))
-        if not (matched and is_column(field, wanted.kind))
+        if field not in _CERTAIN
+        and not (matched and is_column(field, wanted.kind))
         and not any(texts_of(record, field) for record in records)
     ][:MAX_PROBED_FIELDS]
 

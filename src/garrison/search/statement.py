@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Sequence
-from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -17,7 +16,7 @@ from garrison.history.columns import CHOSEN, COPIED, RELATED, TEXTS
 from garrison.history.segments import Kind
 from garrison.history.text import engine_text
 from garrison.query.checks import Check, record_check, spellings
-from garrison.query.networks import MAPPED_PREFIX, network_pattern
+from garrison.query.networks import MAPPED_PREFIX, is_network, network_pattern
 from garrison.query.sql import DUCKDB, SqlField, Statement, joined, re2_literal, sql_condition
 from garrison.search.messages import AlertFilter, CountAlerts, CountValues
 
@@ -181,9 +180,8 @@ def _ipv4_forms(address: str) -> tuple[str, str]:
 
 def address_pattern(address: str) -> str:
     """Return a regular expression for the spellings of an address, in lower case."""
-    with suppress(ValueError):
-        if ":" in address:
-            return network_pattern(address)
+    if ":" in address and is_network(address):
+        return network_pattern(address)
     return "|".join(re2_literal(form.lower()) for form in _ipv4_forms(address))
 
 

@@ -44,6 +44,27 @@ class Versions:
     ar_conf: bytes | None = None
 
 
+def _bundle_of(groups: tuple[str, ...], versions: Versions) -> merge.FileBundle | None:
+    folders = {name: version.files for name, version in versions.groups.items()}
+    return merge.make_bundle(groups, folders, versions.ar_conf)
+
+
+class BundleSums:
+    """The checksums of the bundles of one state of the groups. Any thread may ask."""
+
+    def __init__(self, versions: Versions) -> None:
+        self._versions = versions
+        self._sums: dict[tuple[str, ...], str | None] = {}
+
+    def is_outdated(self, groups: tuple[str, ...], merged_sum: str | None) -> bool:
+        """Return True when an agent of these groups that reported this checksum lacks their present files."""
+        groups = groups or (merge.DEFAULT_GROUP,)
+        if groups not in self._sums:
+            bundle = _bundle_of(groups, self._versions)
+            self._sums[groups] = None if bundle is None else bundle.md5
+        return self._sums[groups] not in (None, merged_sum)
+
+
 class GroupStore:
     """The groups' files for the agents of this node."""
 
@@ -53,6 +74,7 @@ class GroupStore:
         """The files on the disk after the last round."""
         self._versions = Versions()
         self._bundles: dict[tuple[str, ...], merge.FileBundle | None] = {}
+        self.sums = BundleSums(self._versions)
 
     def folders(self) -> list[str]:
         """The names of all groups with a folder on this disk, sorted."""
@@ -105,7 +127,7 @@ class GroupStore:
     def use(self, versions: Versions) -> None:
         """Agents get these versions from now on."""
         if versions != self._versions:
-            self._versions = versions
+            self._versions, self.sums = versions, BundleSums(versions)
             self._bundles.clear()
 
     def bundle(self, groups: tuple[str, ...]) -> merge.FileBundle | None:
@@ -113,8 +135,7 @@ class GroupStore:
         if groups not in self._bundles:
             if len(self._bundles) > MAX_BUNDLES:
                 self._bundles.clear()
-            folders = {name: version.files for name, version in self._versions.groups.items()}
-            self._bundles[groups] = merge.make_bundle(groups, folders, self._versions.ar_conf)
+            self._bundles[groups] = _bundle_of(groups, self._versions)
         return self._bundles[groups]
 
     def files_of(self, group: str) -> list[tuple[str, str]]:

@@ -17,7 +17,7 @@ from garrison.api.hosts.match import VersionBound
 from garrison.ground.tasks import start
 from garrison.hosts.reader_load import HostReader
 from garrison.hosts.schema import agent_number, moment_of
-from garrison.hosts.tables import FILES, PACKAGES, PORTS
+from garrison.hosts.tables import FILES, NETWORK_ADDRESS, PACKAGES, PORTS
 from tests.api.hosts.lab import TCP, day, host_api
 from tests.hosts.lab import line
 from tests.support.played import played
@@ -203,3 +203,21 @@ async def test_an_id_with_more_zeros_is_another_host(tmp_path: Path) -> None:
             assert await api.lines(path, "agent_id name", token=token) == ["0001 own"]
         assert await api.items(f"{HOSTS}/0001/changes", token=token, kinds="users") == []
         assert await api.lines(HOSTS, "agent_id", match="own") == ["0001", "00000001"]
+
+
+@played
+async def test_hashes_addresses_and_the_whole_query_language_find_hosts(tmp_path: Path) -> None:
+    async with host_api(tmp_path) as api:
+        api.store.put(2, FILES, day(8), path="/usr/bin/x", hash_sha256="c" * 64)
+        api.store.put(
+            3, NETWORK_ADDRESS, iface="eth0", proto=1, address="2001:0db8:0000:0000:0000:0000:0000:0009"
+        )
+        for query, agents in (
+            ({"kind": "files", "match": "C" * 64}, ["002"]),
+            ({"kind": "files", "match": "b" * 32}, ["001"]),
+            ({"kind": "netaddr", "match": "2001:db8::9"}, ["003"]),
+            ({"kind": "netaddr", "q": "address=2001:db8::/32"}, ["003"]),
+            ({"q": "name=open* AND size>=10 AND NOT version~deb12"}, ["003"]),
+        ):
+            assert [item["agent_id"] for item in await api.items(HOSTS, **query)] == agents, query
+        await api.node.call("GET", HOSTS, {"kind": "files", "match": "c" * 128}, status=400)

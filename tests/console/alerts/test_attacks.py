@@ -2,61 +2,67 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
-from typing import Any
+
+import pytest
 
 from garrison.cluster.status.history import joined
-from garrison.console.alerts.attacks import MAX_ROWS, most_severe
 from garrison.console.alerts.charts import stacked
+from garrison.console.pages.cluster import overview
+from garrison.fabric.link import NodeAway
 from garrison.ground.questions import plain
+from garrison.search.scan_load import search
 from tests.console.foreign_data import fill
 from tests.console.pages.test_overview import chart, history
-from tests.support.api.played import answer_of, listed
+from tests.search.written import alert, file_of, lines_of
 from tests.support.console.pages import console
 from tests.support.played import played
 
 
-def alert(level: int, rule: str, agent: str = "001") -> dict[str, Any]:
-    return {
-        "timestamp": "2026-11-25T01:00:00Z",
-        "rule": {"level": level, "id": rule, "description": f"rule {rule}"},
-        "agent": {"id": agent, "name": f"host-{agent}"},
-    }
-
-
-def test_one_row_for_each_rule_and_the_highest_level_first() -> None:
-    flood = [alert(7, "5710", f"{number % 3:03}") for number in range(50)]
-    found = most_severe([*flood, alert(12, "5720"), alert(10, "5712")])
-    assert [(each.row.rule, each.count, each.agents) for each in found] == [
-        ("5720", 1, 1),
-        ("5712", 1, 1),
-        ("5710", 50, 3),
-    ]
-    assert len(most_severe(alert(8, str(number)) for number in range(50))) == MAX_ROWS
-    assert most_severe([{}])[0].row.level == ""
+@pytest.mark.parametrize("max_groups", [1000, 9])
+@played
+async def test_a_flood_hides_no_rarer_and_more_severe_rule(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, max_groups: int
+) -> None:
+    monkeypatch.setattr(overview, "MAX_GROUPS", max_groups)
+    async with console(tmp_path) as lab:
+        at = lab.node.clock.now().timestamp() - 3600
+        alerts = [alert(at + number, level=14, rule_id=9014, agent=1) for number in range(5)]
+        alerts += [alert(at + 10 + number, level=12, rule_id=9012, agent=number % 3) for number in range(205)]
+        alerts += [alert(at + 300 + number, level=8, rule_id=9100 + number % 7) for number in range(49)]
+        alerts += [alert(at + 400 + number, level=7, rule_id=9007) for number in range(6)]
+        file_of(tmp_path / "searched", "2026-11-25").write_bytes(lines_of(alerts))
+        lab.node.alerts.answer = lambda node, asked: (
+            search(tmp_path / "searched", asked) if node == "node01" else NodeAway("gone")
+        )
+        page = await lab.get("/?only=attacks")
+        assert re.findall(r"rule=(\d+)", page)[:2] == ["9014", "9012"]
+        assert "newest of 5" in page and "newest of 205" in page
+        assert "3 agents" in page and ("≥" in page) is (max_groups == 9)
+        assert "The alerts of these nodes are missing" in page
 
 
 @played
-async def test_an_attack_stands_above_a_cluster_that_works(tmp_path: Path) -> None:
+async def test_a_day_without_alerts_says_so(tmp_path: Path) -> None:
     async with console(tmp_path) as lab:
-        api = fill(lab, "word")
-        levels = {"12": [alert(12, "5720")], "7": [alert(12, "5720"), alert(8, "5902")]}
-        api.answers["GET /x/v1/alerts"] = lambda call: _answer(levels, call.query)
-        page = await lab.get("/")
-        places = [page.index(text) for text in ("rule 5720", "rule 5902", "cluster problems")]
-        assert places == sorted(places) and page.count("rule 5720") == 1
-        assert "The alerts of these nodes are missing" in page
-        levels["7"].append(alert(8, "5902"))
-        assert "newest of 2" in await lab.get("/"), "the text names the address of one alert only"
-        api.answers["GET /x/v1/alerts"] = listed()
-        assert "No alert of level 12 or higher." in await lab.get("/")
+        assert "No alert of level 12 or higher." in await lab.get("/?only=attacks")
         part = await lab.get("/?only=cluster")
         assert 'id="attacks"' not in part and 'id="overview"' in part
 
 
-def _answer(levels: dict[str, list[dict[str, Any]]], query: str) -> Any:
-    found = next(rows for level, rows in levels.items() if f"level={level}" in query)
-    return answer_of({"data": listed(*found, nodes={"m3": {"fault": "the node is down"}}), "error": 0})
+@pytest.mark.parametrize(("high", "total"), [([5.0, 0.0], "5"), ([5.0, None], "≥ 5")])
+@played
+async def test_the_legend_of_the_last_hour_has_figures_of_the_whole_hour(
+    tmp_path: Path, high: list[float | None], total: str
+) -> None:
+    async with console(tmp_path) as lab:
+        known = history([None, 1.0])
+        known["nodes"]["node01"] |= {"high": high, "events": [240.0, 0.0]}
+        fill(lab, "word").answers["GET /x/v1/history"] = known
+        page = await lab.get("/")
+        assert f"total: 12 or higher {total} " in chart(page, "Alerts by level, last hour")
+        assert "mean: all nodes 2 " in chart(page, "Events per second, last hour")
 
 
 # -- what is not known is a gap ---------------------------------------------------------------------------------------

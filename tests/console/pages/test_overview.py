@@ -43,6 +43,6 @@ async def test_a_node_shows_how_long_alerts_take(tmp_path: Path) -> None:
         api = fill(lab, "word")
         api.answers["GET /x/v1/history"] = history([None, 12.5])
         found = chart(await lab.get("/nodes/node01"), "From event to alert")
-        assert found.startswith("From event to alert median 12.5 ms 20 ms")
+        assert found.startswith("From event to alert latest: median 12.5 ms 20 ms")
         api.answers["GET /x/v1/history"] = history([None, None])
         assert "There is no data" in chart(await lab.get("/nodes/node01"), "From event to alert")

@@ -202,6 +202,9 @@ def test_a_sigma_rule_has_a_page_and_shows_in_the_log_test(tmp_path: Path) -> No
     async def work(lab: Lab, api: PlayedApi) -> None:
         rules = set_file(converted(rule("[<i>knock]", "product: linux", "<b>odd")))
         (tmp_path / "etc/rules/local.sigma.jsonl").write_bytes(b"damaged\n" + rules.text)
+        for query in ("", "search=knock", "group=sigma", "own=yes"):
+            assert "/rules/300000" in links(await lab.get(f"/rules?{query}")), query
+        assert "/rules/300000" not in links(await lab.get("/rules?search=sshd"))
         page = await lab.get("/rules/300000")
         assert "&lt;b&gt;odd" in page and "&lt;i&gt;knock" in page
         assert f"/alerts?rule_group=sigma_{uuid_of('<b>odd')}" in links(page)

@@ -11,6 +11,7 @@ from garrison.api.http import formats
 from garrison.api.http.listing import picked, where
 from garrison.api.http.parameters import Parameter, Values
 from garrison.query.checks import version_of
+from garrison.query.networks import is_in_network, is_network
 
 
 def _filter(name: str, form: formats.ValueFormat) -> Parameter:
@@ -90,4 +91,6 @@ def _equals(name: str, text: str) -> Callable[[Any], bool]:
         return lambda found: text in (found or ())
     if name == "version" and (wanted := version_of(text)) is not None:
         return lambda found: version_of(found or "") == wanted
+    if name in ("ip", "registerIP") and ":" in text and "/" not in text and is_network(text):
+        return lambda found: is_in_network(found, text)
     return lambda found: bool(found == text)

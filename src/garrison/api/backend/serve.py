@@ -14,6 +14,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Protocol
 
+from msgspec import structs
+
 from garrison.agent.load import detect_uname
 from garrison.alerts.tally import AlertCounts
 from garrison.analysis.source import Source, with_files
@@ -54,10 +56,12 @@ from garrison.ground.log import OssecFormatter, add_file
 from garrison.ground.tasks import Stop, TaskSet, every, keep_running
 from garrison.hosts.schema import store_path
 from garrison.pipeline.logtest_server import LogTestServer
+from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
 from garrison.search.cluster_serve import AlertSearch
 from garrison.search.stream_serve import AlertStream
+from garrison.shared.group_store import GroupStore
 from garrison.shared.sync import SharedFiles
 
 SAMPLE_EVERY_S = 60.0
@@ -103,11 +107,13 @@ class LocalAgents:
     status table store a change before they report it. The index is therefore never older than the recorded ids.
     """
 
-    def __init__(self, registry: Registry, status_table: AgentStatusTable, manager: AgentRow) -> None:
+    def __init__(
+        self, registry: Registry, status_table: AgentStatusTable, manager: AgentRow, groups: GroupStore
+    ) -> None:
         self.agent = registry.agent
-        self.status = status_table.get
-        self._recorded_status = status_table.by_id.get
-        """Faster than `status`, and enough for the index, which holds no times."""
+        self._status_table = status_table
+        self._groups = groups
+        self._indexed_sums = groups.sums
         self._registry = registry
         self._manager = manager
         self._agent_index = agent_index_of(manager, (), self._recorded_status)
@@ -117,6 +123,21 @@ class LocalAgents:
         registry.on_change(lambda agent: self._record(agent.id))
         status_table.on_change(lambda before, after: self._record(after.id))
 
+    def status(self, identity: str) -> AgentStatus | None:
+        """The agent's connection status; None when it never connected."""
+        return self._with_present_files(self._status_table.get(identity))
+
+    def _recorded_status(self, identity: str) -> AgentStatus | None:
+        """Faster than `status`, and enough for the index, which holds no times."""
+        return self._with_present_files(self._status_table.by_id.get(identity))
+
+    def _with_present_files(self, status: AgentStatus | None) -> AgentStatus | None:
+        """A silent agent keeps the status of its last keepalive, although its groups may have changed since."""
+        if status is None or not status.group_synced or (agent := self.agent(status.id)) is None:
+            return status
+        is_outdated = self._groups.sums.is_outdated(agent.groups, status.merged_sum)
+        return structs.replace(status, group_synced=False) if is_outdated else status
+
     def _record(self, identity: str) -> None:
         if not self._is_stale:
             self._changed_ids.append(identity)
@@ -125,8 +146,12 @@ class LocalAgents:
     def index(self) -> AgentIndex:
         """The up-to-date index of all agents."""
         with self._updating:
-            if self._is_stale or self._agent_index.needs_rebuild:
-                self._is_stale = False
+            if (
+                self._is_stale
+                or self._agent_index.needs_rebuild
+                or self._indexed_sums is not self._groups.sums
+            ):
+                self._is_stale, self._indexed_sums = False, self._groups.sums
                 self._changed_ids.clear()
                 self._agent_index = agent_index_of(
                     self._manager, self._registry.snapshot(), self._recorded_status
@@ -190,7 +215,7 @@ class ApiPart:
             settings=self.settings,
             clock=clock,
             accounts=Accounts(self.store, self.settings, clock, entropy),
-            agents=LocalAgents(parts.registry, parts.status_table, manager),
+            agents=LocalAgents(parts.registry, parts.status_table, manager, parts.shared.group_store),
             thread_pool=ThreadPool(),
             groups=LocalGroups(parts.shared),
             cluster=self.cluster,

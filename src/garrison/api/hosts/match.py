@@ -1,4 +1,4 @@
-"""An operator's words for a thing on a host: `openssl < 3.0.15`, `4444`, `/etc/cron.d/*`. Pure."""
+"""An operator's words for a thing on a host: `openssl < 3.0.15`, `4444`, `/etc/cron.d/*`, a hash. Pure."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from garrison.api.hosts.selection import RowSelection
 from garrison.api.http.errors import failure
+from garrison.query.networks import is_network
 from garrison.wire.package_versions import MAX_VERSION_CHARACTERS, UnorderedVersion, rpm_key, version_key
 
 _COMPARISONS = {
@@ -20,6 +21,8 @@ _COMPARISONS = {
     ">=": operator.ge,
 }
 _OPERATOR = re.compile(r"(!?[<=>]+)")
+_HASH = re.compile(r"[0-9a-f]{32,}")
+_HASH_FIELDS = {32: "md5", 40: "sha1", 64: "sha256"}
 _VERSION = re.compile(r"[0-9][\w.+~^:-]{0,200}", re.ASCII)
 
 
@@ -59,9 +62,20 @@ def require_match(selection: RowSelection, text: str) -> list[VersionBound]:
         selection.require_listening()
         if not re.fullmatch(r"[0-9*]{1,7}", text := text.strip()) or (text.isdigit() and int(text) > 0xFFFF):
             raise failure(1407, f"'{text[:60]}' is not a port; write a number such as 4444")
-    if kind.name == "files":  # letter case counts, so that the index of paths serves the search
+    if kind.name == "files" and _HASH.fullmatch(digest := text.strip().lower()):
+        if len(digest) not in _HASH_FIELDS:
+            raise failure(
+                1407,
+                f"{len(digest)} hexadecimal digits are no MD5, SHA-1 or SHA-256, and agents send no other hash",
+            )
+        selection.conditions.append(
+            f"{kind.fields[_HASH_FIELDS[len(digest)]].sql} = {selection.bind(digest)} COLLATE NOCASE"
+        )
+    elif kind.name == "files":  # letter case counts, so that the index of paths serves the search
         pattern = re.sub(r"[\[?]", r"[\g<0>]", text)
         selection.conditions.append(f"{named} GLOB {selection.bind(pattern)}")
+    elif kind.name == "netaddr" and is_network(text):
+        selection.conditions.append(f"in_network({named}, {selection.bind(text)})")
     else:
         selection.conditions.append(f"{named} {selection.like(text.split('*'))}")
     return bounds

@@ -50,7 +50,9 @@ View = Callable[[Call, Api, HostReader], Answer]
 def host_routes() -> list[Route]:
     """All operations under /x/v1/hosts."""
     kind = Parameter(name="kind", choices=tuple(KINDS), default="packages")
-    match = Parameter(name="match", form=TEXT, about="a name with wildcards (*), a port, or openssl < 3.0.15")
+    match = Parameter(
+        name="match", form=TEXT, about="a name with wildcards (*), a port, a file's hash, or openssl < 3.0.15"
+    )
     span = (
         time_parameter("from", "the start; by default that of the history"),
         time_parameter("to", "the end"),

@@ -89,6 +89,17 @@ def sigma_rules_of(file: RulesetFile) -> list[Item]:
     ]
 
 
+def as_ordinary_rule(sigma_rule: Item) -> Item:
+    """Return a Sigma rule with the members of an XML rule. Its groups are those of its alerts."""
+    shared = ("id", "level", "description", "mitre", "filename", "relative_dirname", "status")
+    return {
+        **{name: sigma_rule[name] for name in shared},
+        **{name: [] for name in COMPLIANCE},
+        "groups": ["sigma", f"sigma_{sigma_rule['uuid']}"],
+        "details": {"sigma": sigma_rule["logic"]},
+    }
+
+
 def _words(text: bytes) -> list[str]:
     return [word.strip() for word in _text(text).split(",") if word.strip()]
 

@@ -29,14 +29,12 @@ def ruleset_routes() -> list[Route]:
     names = Parameter(name="decoder_names", form=formats.SYMBOLS, is_list=True, default=())
     wanted = Parameter(name="requirement", choices=REQUIREMENTS, required=True)
     file = _names(formats.ALPHANUMERIC)
+    of_rules = [ids, STATUS, level, *values, file, FOLDER, *listing()]
     bare = listing("select q distinct")
     return [
+        route("GET /rules", rules_read, "list rules", views.rules, query=of_rules),
         route(
-            "GET /rules",
-            rules_read,
-            "list rules",
-            views.rules,
-            query=[ids, STATUS, level, *values, file, FOLDER, *listing()],
+            "GET /x/v1/rules", rules_read, "list XML rules and Sigma rules", views.all_rules, query=of_rules
         ),
         route(
             "GET /x/v1/sigma/rules",

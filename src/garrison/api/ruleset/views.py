@@ -120,7 +120,19 @@ def _matches_filters(call: Call, item: Item) -> bool:
 
 async def rules(call: Call, api: Api) -> Answer:
     """List rules with filters."""
-    seen, failures = await _visible(call, api, RULES), Failures(are_numbers=True)
+    return _filtered_rules(call, await _visible(call, api, RULES))
+
+
+async def all_rules(call: Call, api: Api) -> Answer:
+    """List the rules of XML files and of Sigma sets together, with the same filters."""
+    seen = await _visible(call, api, RULES)
+    converted = map(items.as_ordinary_rule, await api.ruleset.sigma_rules())
+    more = call.rights.visible("rules:read", list(converted), lambda item: RULES.facts(item["filename"]))
+    return await api.thread_pool(lambda: _filtered_rules(call, [*seen, *more]))
+
+
+def _filtered_rules(call: Call, seen: Sequence[Item]) -> Answer:
+    failures = Failures(are_numbers=True)
     found = [item for item in seen if _matches_filters(call, item)]
     if wanted := [int(each) for each in call["rule_ids"]]:
         for missing in set(wanted) - {item["id"] for item in seen}:

@@ -32,7 +32,7 @@ SEARCHES = (
     ("--process", "processes", "NAME", "hosts that run a program"),
     ("--user", "users", "NAME", "hosts with an account"),
     ("--service", "services", "NAME", "hosts with a service"),
-    ("--file", "files", "PATH", "hosts with a watched file"),
+    ("--file", "files", "PATH", "hosts with a watched file, by its path or its MD5, SHA-1 or SHA-256"),
 )
 EPILOG = "A name may hold * for any text. A TIME is 2026-12-01, 2026-12-01T08:00, 7d (ago) or now; the zone is UTC."
 

@@ -1,20 +1,30 @@
-"""The most severe alerts of the last day, with one row for each rule. Pure."""
+"""The most severe alerts of a period, with one row for each rule. Pure.
+
+The rows come from counts over the whole period, so that a frequent rule cannot hide a more severe one.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
-from typing import Any
+from dataclasses import dataclass
+from typing import Any, NamedTuple
 
-from garrison.console.alerts.rows import AlertRow, row_of
+from garrison.console.alerts.rows import AlertRow, equality
 
 HIGH, MEDIUM = 12, 7
 """Lowest levels of the bands. Successful attacks are high, and attempts are medium."""
 
 MAX_ROWS = 8
-MAX_ALERTS = 200
-"""Number of the newest alerts that are grouped. With half of it, a frequent rule hides more others. Twice as
-many make the page slower."""
+"""Rules on the overview. The page says how many more there are."""
+
+
+class FiredRule(NamedTuple):
+    """The alerts of one rule with one level. `last` is the ISO time of the newest."""
+
+    level: int
+    last: str
+    id: str
+    alerts: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,21 +36,16 @@ class Attack:
     agents: int
 
 
-def most_severe(alerts: Iterable[Mapping[str, Any]]) -> list[Attack]:
-    """Return one entry for each rule, by level and then by time. `alerts` begin with the newest."""
-    found: dict[str, Attack] = {}
-    agents: dict[str, set[str]] = {}
-    for alert in alerts:
-        row = row_of(alert)
-        agents.setdefault(row.rule, set()).add(row.agent)
-        known = found.get(row.rule)
-        if known is None:
-            found[row.rule] = Attack(row=row, count=1, agents=1)
-        else:
-            found[row.rule] = replace(known, count=known.count + 1, agents=len(agents[row.rule]))
-    ranked = sorted(found.values(), key=lambda each: -_level(each.row))
-    return ranked[:MAX_ROWS]
+def ranked_rules(counted: Mapping[str, Any]) -> list[FiredRule]:
+    """Return the rules of a count by `rule.level,rule.id`: the highest level first, then the newest."""
+    rules = (
+        FiredRule(int(group["values"][0]), group["last"], group["values"][1], group["count"])
+        for group in counted["groups"]
+        if group["values"][0].isdecimal()
+    )
+    return sorted(rules, reverse=True)
 
 
-def _level(row: AlertRow) -> int:
-    return int(row.level) if row.level.isdigit() else 0
+def query_for(rules: Iterable[FiredRule]) -> str:
+    """Return the query for the alerts of these rules."""
+    return ",".join(f"{equality('rule.id', rule.id)};rule.level={rule.level}" for rule in rules)

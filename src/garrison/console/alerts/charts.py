@@ -16,12 +16,28 @@ Series = Sequence[float | None]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ChartSeries:
-    """The SVG paths of one series, and its last known value."""
+    """The SVG paths of one series, and its values."""
 
     name: str
     area: str
     line: str
-    last: float | None
+    values: Series
+
+    @property
+    def last(self) -> float | None:
+        """The last known value."""
+        return next((value for value in reversed(self.values) if value is not None), None)
+
+    @property
+    def mean(self) -> float | None:
+        """The mean of the known values."""
+        known = [value for value in self.values if value is not None]
+        return sum(known) / len(known) if known else None
+
+    @property
+    def has_gaps(self) -> bool:
+        """True when a value is unknown, so that a total is only a lower bound."""
+        return None in self.values
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,7 +71,7 @@ def stacked(series: Mapping[str, Series]) -> Chart:
     top = nice_top(max(floor, default=0.0))
     return Chart(
         layers=tuple(
-            ChartSeries(name=name, area=_area(before, upper, top), line=_line(upper, top), last=_last(values))
+            ChartSeries(name=name, area=_area(before, upper, top), line=_line(upper, top), values=values)
             for name, values, before, upper in tops
         ),
         top=top,
@@ -73,7 +89,7 @@ def lines(series: Mapping[str, Series]) -> Chart:
                 name=name,
                 area=_area([0.0] * len(values), values, top),
                 line=_line(values, top),
-                last=_last(values),
+                values=values,
             )
             for name, values in series.items()
         ),
@@ -100,10 +116,6 @@ def short(value: float | None) -> str:
         if value >= limit:
             return f"{value / limit:.3g}{unit}"
     return f"{value:.3g}"
-
-
-def _last(values: Series) -> float | None:
-    return next((value for value in reversed(values) if value is not None), None)
 
 
 def _runs(values: Series) -> list[list[int]]:

@@ -2,23 +2,29 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Any
 from urllib.parse import urlencode
 
-from garrison.console.alerts.attacks import HIGH, MAX_ALERTS, MAX_ROWS, MEDIUM, most_severe
+from garrison.console.alerts.attacks import HIGH, MAX_ROWS, MEDIUM, Attack, query_for, ranked_rules
+from garrison.console.alerts.rows import AlertRow, faults_of, row_of
 from garrison.console.page import Page, PageRoute, page_route
+from garrison.console.ports import ApiFault
 from garrison.console.topology import topology_map
 from garrison.console.visit import Visit
 from garrison.ground.tasks import run_all
 
 MINUTES = 60
 DAY = "24h"
+MAX_GROUPS = 1000
+"""Groups of one count; the API allows no more. The page marks the figures of a count that has more."""
+NEWEST_ALERTS = 50
 BANDS = ("high", "medium", "low")
 """Levels of alerts. The highest is at the bottom of the chart, where it is easy to see."""
 STATES = ("disconnected", "pending", "active", "never_connected")
 """States of agents, from the bottom of the chart to its top."""
 MAX_VERSIONS = 5
-"""Halved, the overview hides common versions; doubled, the card outgrows its neighbors."""
+"""The most frequent versions that the overview names. The others are the empty rest of the bar."""
 
 
 def routes() -> list[PageRoute]:
@@ -42,25 +48,56 @@ async def overview(visit: Visit) -> Page:
 
 
 async def _attacks(visit: Visit) -> dict[str, Any]:
-    """Return the most severe alerts of the last day, and the nodes with missing alerts."""
-    path, asked = "/x/v1/alerts", {"since": DAY, "limit": MAX_ALERTS}
-    high = await visit.try_get(path, level=HIGH, **asked)
-    found = most_severe(high.value["affected_items"]) if high.value else []
-    if high.value and len(found) < MAX_ROWS:
-        medium = await visit.try_get(path, level=MEDIUM, **asked)
-        if medium.value:
-            known = {each.row.rule for each in found}
-            more = [
-                each for each in most_severe(medium.value["affected_items"]) if each.row.rule not in known
-            ]
-            found = [*found, *more][:MAX_ROWS]
+    """Return the most severe rules of the last day, and the nodes with missing alerts."""
+    try:
+        return await _severe_rules(visit)
+    except ApiFault as fault:
+        if fault.status == 401:
+            raise
+        return {"attacks_fault": fault}
+
+
+async def _severe_rules(visit: Visit) -> dict[str, Any]:
+    answers: list[dict[str, Any]] = []
+
+    async def search(end: str, **query: Any) -> dict[str, Any]:
+        answers.append(await visit.get(f"/x/v1/alerts{end}", since=DAY, **query))
+        return answers[-1]
+
+    async def count(level: int, by: str = "", q: str | None = None) -> dict[str, Any]:
+        return await search("/count", level=level, by=f"rule.level,rule.id{by}", q=q, limit=MAX_GROUPS)
+
+    level, counted = MEDIUM, await count(MEDIUM)
+    rules = ranked_rules(counted)
+    more = len(rules) - MAX_ROWS
+    # A count omits its rarest groups, which may be the most severe ones. Higher levels have fewer groups.
+    while counted["has_more"] and rules and rules[:MAX_ROWS][-1].level > level:
+        level = rules[:MAX_ROWS][-1].level
+        rules = ranked_rules(counted := await count(level))
+    rules = rules[:MAX_ROWS]
+    by_agent = (
+        await count(level, ",agent.id", query_for(rules)) if rules else {"groups": [], "has_more": False}
+    )
+    agents = Counter(tuple(group["values"][:2]) for group in by_agent["groups"])
+    newest: dict[tuple[str, str], AlertRow] = {}
+    for _ in rules:  # each search finds the newest alert of one more rule at least
+        if lacking := [rule for rule in rules if (str(rule.level), rule.id) not in newest]:
+            page = await search("", level=level, q=query_for(lacking), limit=NEWEST_ALERTS)
+            newest = {
+                (row.level, row.rule): row for row in map(row_of, reversed(page["affected_items"]))
+            } | newest
     return {
-        "attacks": found,
-        "attacks_fault": high.fault,
-        "high_count": high.value["total_affected_items"] if high.value else 0,
-        "silent": [node for node, told in high.value.get("nodes", {}).items() if told["fault"]]
-        if high.value
-        else [],
+        "attacks": [
+            Attack(row=newest[key], count=rule.alerts, agents=agents[key])
+            for rule in rules
+            if (key := (str(rule.level), rule.id)) in newest
+        ],
+        "attacks_fault": None,
+        "has_high": any(rule.level >= HIGH for rule in rules),
+        "more_rules": max(0, more),
+        "is_cut": counted["has_more"],
+        "has_more_agents": by_agent["has_more"],
+        "silent": sorted({node for answer in answers for node, _ in faults_of(answer)}),
     }
 
 
@@ -76,6 +113,7 @@ async def _cluster(visit: Visit) -> dict[str, Any]:
         "history": history,
         "events": _sum(history.value, "events", history.value["step_s"]) if history.value else [],
         "levels": {band: _sum(history.value, band) for band in BANDS} if history.value else {},
+        "level_totals": {band: _total(history.value, band) for band in BANDS} if history.value else {},
         "by_state": {state: history.value["states"][state] for state in STATES} if history.value else {},
     }
 
@@ -93,6 +131,11 @@ def _versions(agents: dict[str, Any]) -> list[tuple[str, int, str, str]]:
         )
         for number, each in enumerate(found, 1)
     ]
+
+
+def _total(history: dict[str, Any], name: str) -> int:
+    """Return the sum of all known minutes of all nodes."""
+    return round(sum(value or 0 for series in history["nodes"].values() for value in series[name]))
 
 
 def _sum(history: dict[str, Any], name: str, by: float = 1.0) -> list[float | None]:

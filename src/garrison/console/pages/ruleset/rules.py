@@ -50,7 +50,7 @@ async def rules(visit: Visit) -> Page:
     query = visit.query
     minimum = query.whole("level", 0, MAX_LEVEL)
     found = await visit.try_get(
-        "/rules",
+        "/x/v1/rules",
         search=query["search"],
         level=f"{minimum}-{MAX_LEVEL}" if minimum else None,
         group=query["group"],
