@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.fabric.table_id import encode_table_id, read_table_id, renewed
+from garrison.fabric.table_id import TableCopy, encode_table_id, read_table_id, renewed
 from garrison.ground.errors import EngineAway
 from garrison.registry.keys_view import RegistryView, decode_view, encode_view
 from garrison.registry.model import agent_key
@@ -25,7 +25,7 @@ async def enrolled(node: Node, count: int) -> None:
         await node.registry.enroll(order(f"host-{number}"))
 
 
-async def renew(hub: Hub, lost: set[str]) -> None:
+async def renew(hub: Hub, lost: list[TableCopy]) -> None:
     """The last step of a recovery."""
     bucket, entropy = await hub.link("one").bucket("agents"), SeededEntropy(99)
     table = await read_table_id(bucket, TABLE_KEY, entropy)
@@ -59,13 +59,13 @@ def test_a_node_that_starts_with_an_empty_engine_keeps_its_agents_until_a_recove
         one = Node(hub, tmp_path, "one")
         async with running(one):
             await enrolled(one, 3)
-            agents, lost = one.registry.agents(), one.registry.sync.table_id
+            agents, lost = one.registry.agents(), one.registry.sync.copy()
         hub.lose_data()
         again = Node(hub, tmp_path, "one", seed=8)
         async with running(again):
             assert again.registry.alarm()
             assert again.registry.agents() == agents
-            await renew(hub, {lost})
+            await renew(hub, [lost])
             await again.clock.advance(5)
             await until(lambda: not again.registry.alarm())
             assert again.registry.agents() == []
@@ -80,7 +80,7 @@ def test_a_view_of_an_earlier_version_is_proven_by_its_keys(tmp_path: Path) -> N
         async with running(one):
             await enrolled(one, 3)
         view, _ = decode_view(one.home.registry_view.read_bytes())
-        assert view.table
+        assert view.table.id
         one.home.registry_view.write_bytes(
             encode_view(RegistryView(agents=view.agents, position=view.position))
         )
@@ -143,7 +143,11 @@ def test_an_older_copy_of_the_engine_takes_no_agent_and_gives_no_id_twice(tmp_pa
             assert again.registry.kept() == 21
             with pytest.raises(EngineAway, match="garrison cluster recover"):
                 await again.registry.enroll(order("new"))
-            await write_back(await hub.link("worker").bucket("agents"), again.registry.records())
+            await write_back(
+                await hub.link("worker").bucket("agents"),
+                again.registry.records(),
+                again.registry.sync.copy(),
+            )
             await until(lambda: not again.registry.alarm())
             await again.registry.enroll(order("new"))
             assert [agent.name for agent in again.registry.agents()[-2:]] == ["later", "new"]

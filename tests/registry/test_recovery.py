@@ -6,6 +6,7 @@ import asyncio
 from dataclasses import replace
 from pathlib import Path
 
+from garrison.fabric.table_id import TableCopy
 from garrison.ground.errors import EngineAway
 from garrison.registry.model import Agent
 from garrison.registry.recovery import plan_recovery
@@ -58,16 +59,18 @@ def test_a_cluster_with_a_new_engine_has_its_agents_back(tmp_path: Path) -> None
             await enrolled(worker, 700)
             await worker.registry.remove("002", purge=False)
             await until(lambda: other.registry.agents() == worker.registry.agents())
-            agents, lost = worker.registry.agents(), worker.registry.sync.table_id
+            agents, lost = worker.registry.agents(), worker.registry.sync.copy()
             hub.lose_data()
             master = Node(hub, tmp_path, "master", seed=8)
             async with running(master):
                 await until(lambda: worker.registry.alarm() and other.registry.alarm())
                 await master.registry.enroll(order("host-5"))
                 hub.lose_answers("worker", 4)  # at every step
-                plan = await write_back(await hub.link("worker").bucket("agents"), worker.registry.records())
+                plan = await write_back(
+                    await hub.link("worker").bucket("agents"), worker.registry.records(), lost
+                )
                 assert len(plan.add) == 700 and len(plan.left) == 2
-                await renew(hub, {lost})
+                await renew(hub, [lost])
                 for node in (worker, other):
                     await node.clock.advance(5)
                     await until(lambda node=node: not node.registry.alarm())
@@ -85,7 +88,7 @@ def test_an_engine_that_stays_away_is_told(tmp_path: Path) -> None:
         bucket = await hub.link("one").bucket("agents")
         hub.cut("one")
         try:
-            await write_back(bucket, FORMER)
+            await write_back(bucket, FORMER, TableCopy())
         except EngineAway:
             return
         raise AssertionError("nothing was written, and nobody was told")

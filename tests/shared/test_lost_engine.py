@@ -7,7 +7,7 @@ import shutil
 from copy import deepcopy
 from pathlib import Path
 
-from garrison.fabric.table_id import decode_table_id, encode_table_id, renewed
+from garrison.fabric.table_id import TableCopy, decode_table_id, encode_table_id, renewed
 from garrison.shared import manifest
 from tests.shared.test_sync import Node, at_rest, cluster, running
 from tests.support.clock import SeededEntropy
@@ -23,7 +23,7 @@ def files_of(node: Node) -> dict[str, bytes]:
     }
 
 
-async def renew(hub: Hub, lost: set[str]) -> None:
+async def renew(hub: Hub, lost: list[TableCopy]) -> None:
     """The last step of a recovery."""
     bucket = await hub.link("master").bucket("manifest")
     entry = await bucket.get(manifest.COMPLETE)
@@ -64,7 +64,7 @@ def test_a_new_master_with_an_empty_disk_takes_no_file_from_a_worker(tmp_path: P
                 await worker.files.round()
                 assert "garrison cluster recover" in worker.files.alarm()
                 assert files_of(worker) == before
-                await renew(hub, {worker.files.planner.snapshot})
+                await renew(hub, [worker.files.planner.copy])
                 await until(lambda: files_of(worker) == files_of(fresh))
                 await until(lambda: not worker.files.alarm())
 

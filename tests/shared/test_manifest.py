@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from garrison.fabric.table_id import TableCopy, TableId
 from garrison.ground.errors import PeerError
 from garrison.shared.manifest import (
     DeleteFile,
@@ -137,8 +138,9 @@ def test_entries_out_of_range_are_refused(value: bytes) -> None:
 
 def test_the_base_survives_and_a_damaged_one_is_empty() -> None:
     tree = {PATH: OLD, "etc/authd.pass": NEW}
-    assert decode_base(encode_base(tree)) == (tree, "")
-    assert decode_base(encode_base(tree, "5f0c")) == (tree, "5f0c")
-    assert decode_base(b'{"etc/rules/x": ') == ({}, "")
-    assert decode_base(b"[1]") == ({}, "")
-    assert decode_base(b'{"etc/client.keys": ["' + b"a" * 64 + b'", 1]}') == ({}, "")
+    for copy in (TableCopy(), TableCopy(TableId(id="a" * 32, positions={"b" * 32: 4}, restored_at=2), 7)):
+        assert decode_base(encode_base(tree, copy)) == (tree, copy)
+    assert decode_base(b'{"table": ["5f0c", 0]}') == ({}, TableCopy(TableId(id="5f0c"))), "as 0.3.0 wrote it"
+    assert decode_base(b'{"etc/rules/x": ') == ({}, TableCopy())
+    assert decode_base(b"[1]") == ({}, TableCopy())
+    assert decode_base(b'{"etc/client.keys": ["' + b"a" * 64 + b'", 1]}') == ({}, TableCopy())

@@ -90,6 +90,8 @@ class Home:
     registry_view = _HomePath("queue/registry.json")
     takeover = _HomePath("queue/takeover")
     """Agents of another manager that this node will take over."""
+    restored_users = _HomePath("queue/restored-users.json")
+    """The API's users of a backup that this node will take over."""
     positions = _HomePath("queue/logcollector/positions.json")
 
 

@@ -6,6 +6,7 @@ contains the password.
 
 from __future__ import annotations
 
+import re
 import secrets
 from collections.abc import Callable
 from pathlib import Path
@@ -20,6 +21,11 @@ log = ProgramAdapter(__name__, "wazuh-authd")
 def make_password() -> str:
     """A new password of 128 random bits that needs no quotes in a shell."""
     return secrets.token_hex(16)
+
+
+def is_made_password(content: bytes) -> bool:
+    """True for a file that has the form of one with a password of `make_password`."""
+    return re.fullmatch(rb"[0-9a-f]{32}\n", content) is not None
 
 
 class PasswordFile:

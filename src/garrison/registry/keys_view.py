@@ -8,9 +8,10 @@ Source: spec/agent-channel.md 1, 2.7.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from time import localtime, strftime
 
+from garrison.fabric.table_id import TableId, decode_table_id, encode_table_id
 from garrison.ground.errors import PeerError
 from garrison.registry.model import Agent, decode_agent, encode_agent
 from garrison.wire.client_keys import encode_key_file
@@ -43,29 +44,34 @@ def timestamps_text(agents: Iterable[Agent]) -> str:
 class RegistryView:
     """The agents with their revisions, complete up to the engine's revision `position`; 0 when that is unknown.
 
-    `table` is the id of the engine's table that they come from, empty when that is unknown.
+    `table` is the id of the engine's table that they come from; its `id` is empty when that is unknown.
     """
 
     agents: Sequence[Agent]
     position: int = 0
-    table: str = ""
+    table: TableId = field(default_factory=TableId)
 
 
 _POSITION, _REVISION, _TABLE = b'{"position":', b'{"revision":', b'{"table":"'
 
 
 def encode_view(view: RegistryView) -> bytes:
-    """The text: a line with the table's id, one with the position, then each record with its revision."""
+    """The text: a line with the table's id, one with the position, then each record with its revision.
+
+    The id of a restored table has a longer line before it, with the tables that it replaces. 0.3.0 uses the last line.
+    """
     lines = [
         b"%b%d,%b\n" % (_REVISION, agent.revision, encode_agent(agent)[1:]) for agent in by_id(view.agents)
     ]
-    table = b'%b%b"}\n' % (_TABLE, view.table.encode()) if view.table else b""
+    table = b'%b%b"}\n' % (_TABLE, view.table.id.encode()) if view.table.id else b""
+    if view.table.replaces:
+        table = b"%b\n%b" % (encode_table_id(view.table), table)
     return b"%b%b%d}\n%b" % (table, _POSITION, view.position, b"".join(lines))
 
 
 def decode_view(text: bytes) -> tuple[RegistryView, int]:
     """The copy, and the number of damaged lines. `position` is 0 when there are any."""
-    agents, position, table, damaged = [], 0, "", 0
+    agents, position, table, damaged = [], 0, TableId(), 0
     for line in text.splitlines():
         try:
             if line.startswith(_REVISION):
@@ -74,7 +80,8 @@ def decode_view(text: bytes) -> tuple[RegistryView, int]:
             elif line.startswith(_POSITION):
                 position = int(line.removeprefix(_POSITION).rstrip(b"}"))
             elif line.startswith(_TABLE):
-                table = line.removeprefix(_TABLE).removesuffix(b'"}').decode("ascii")
+                if (named := decode_table_id(line)).id != table.id:
+                    table = named
             else:
                 agents.append(decode_agent(line))
         except (PeerError, ValueError):

@@ -25,6 +25,8 @@ class RecoveryPlan:
     add: tuple[Agent, ...] = ()
     change: tuple[Agent, ...] = ()
     drop: tuple[Agent, ...] = ()
+    outdated: tuple[Agent, ...] = ()
+    """Agents from an older copy that the newer copy has removed. They are deleted before all other steps."""
     present: int = 0
     left: tuple[str, ...] = ()
 
@@ -60,6 +62,33 @@ def plan_recovery(snapshot: Iterable[Agent], engine: Iterable[Agent]) -> Recover
     return RecoveryPlan(
         add=tuple(add), change=tuple(change), drop=tuple(drop), present=present, left=tuple(left)
     )
+
+
+def plan_update(
+    snapshot: Iterable[Agent], engine: Iterable[Agent], known_until: int, restored_at: int
+) -> RecoveryPlan:
+    """The plan for an engine that was restored from an older copy than `snapshot`.
+
+    The older copy had the snapshot's revisions up to `known_until`. The engine's revisions above `restored_at` are
+    changes since that restore, and they stay.
+    """
+    newer = {agent.id: agent for agent in snapshot}
+    outdated, regrouped, remaining = [], [], {}
+    for agent in engine:
+        wanted = newer.get(agent.id)
+        if agent.revision <= restored_at and wanted != agent:
+            if wanted is None or wanted.entry != agent.entry:
+                outdated.append(agent)
+                continue
+            regrouped.append(replace(agent, groups=wanted.groups))
+        remaining[agent.id] = agent
+    restored = [
+        agent
+        for agent in newer.values()
+        if agent.revision > known_until or _is_same(remaining.get(agent.id), agent)
+    ]
+    plan = plan_recovery(restored, remaining.values())
+    return replace(plan, outdated=tuple(outdated), change=tuple(regrouped))
 
 
 def _is_same(one: Agent | None, other: Agent) -> bool:

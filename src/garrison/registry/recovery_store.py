@@ -7,10 +7,12 @@ import logging
 from collections.abc import Sequence
 
 from garrison.fabric.link import MAX_TOGETHER, Bucket, BucketWrite
+from garrison.fabric.table_id import TableCopy, stored_table_id
 from garrison.ground.errors import Conflict, EngineAway, PeerError
 from garrison.registry import model
 from garrison.registry.model import Agent, NameClaim
-from garrison.registry.recovery import RecoveryPlan, plan_recovery
+from garrison.registry.recovery import RecoveryPlan, plan_recovery, plan_update
+from garrison.registry.sync import TABLE_KEY
 
 log = logging.getLogger(__name__)
 
@@ -23,21 +25,25 @@ AGENTS_AT_ONCE = MAX_TOGETHER // 3
 write."""
 
 
-async def plan_from(bucket: Bucket, snapshot: Sequence[Agent]) -> RecoveryPlan:
-    """The plan for the engine's present agents."""
+async def plan_from(bucket: Bucket, snapshot: Sequence[Agent], copy: TableCopy) -> RecoveryPlan:
+    """The plan for the engine's present agents. `copy` is the origin of `snapshot`."""
     entries = [entry for entry in await bucket.entries() if entry.key.startswith("agent.")]
+    table = await stored_table_id(bucket, TABLE_KEY)
     present = []
     for entry in entries:
         try:
             present.append(model.decode_agent(entry.value, entry.revision))
         except PeerError as error:
             log.error("A record of the registry is ignored: %s", error.reason)
+    if table.is_behind(copy):
+        known_until = table.positions.get(copy.table.id, 0)
+        return await asyncio.to_thread(plan_update, snapshot, present, known_until, table.restored_at)
     return await asyncio.to_thread(plan_recovery, snapshot, present)
 
 
-async def write_back(bucket: Bucket, snapshot: Sequence[Agent]) -> RecoveryPlan:
+async def write_back(bucket: Bucket, snapshot: Sequence[Agent], copy: TableCopy) -> RecoveryPlan:
     """The plan that was carried out; `EngineAway` when the engine did not take all of it."""
-    first = await plan_from(bucket, snapshot)
+    first = await plan_from(bucket, snapshot, copy)
     plan, tries = first, 0
     while True:
         try:
@@ -54,12 +60,14 @@ async def write_back(bucket: Bucket, snapshot: Sequence[Agent]) -> RecoveryPlan:
                 ) from error
             log.info("Restoring agents continues: %s", error)
             await asyncio.sleep(0)
-        plan = await plan_from(bucket, snapshot)
+        plan = await plan_from(bucket, snapshot, copy)
 
 
 async def _carry_out(bucket: Bucket, plan: RecoveryPlan) -> None:
     """Deletes agents last, because a repeated try must still see which hosts enrolled again."""
     taken = {agent.id for agent in plan.drop}
+    for agent in plan.outdated:
+        await bucket.write(await _without(bucket, agent))
     for agent in plan.change:
         await bucket.write([_record(agent, agent.revision)])
     await _add(bucket, [agent for agent in plan.add if agent.id not in taken])

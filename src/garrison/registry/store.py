@@ -91,7 +91,8 @@ class Registry(AgentTable):
                 await self.view.save()
 
     def _present_view(self) -> RegistryView:
-        return RegistryView(agents=self.snapshot(), position=self.sync.position, table=self.sync.table_id)
+        copy = self.sync.copy()
+        return RegistryView(agents=self.snapshot(), position=copy.position, table=copy.table)
 
     async def ready(self) -> None:
         """Waits until the table has the agents of the engine or of the copy on disk."""
@@ -114,10 +115,6 @@ class Registry(AgentTable):
     def kept(self) -> int:
         """See `RegistrySync.kept`."""
         return self.sync.kept()
-
-    def snapshot_id(self) -> tuple[str, int]:
-        """The id of the engine's table that the agents come from, and the revision up to which they are complete."""
-        return self.sync.table_id, self.sync.position
 
     async def find(self, identity: str) -> Agent | None:
         """The live agent of that id, from memory or from the engine; None while the engine is away."""

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from heapq import nlargest
 
 from garrison.fabric.link import Bucket, BucketEntry, CaughtUp, ClusterLink, Removed
-from garrison.fabric.table_id import TableId, decode_table_id, is_mass_removal, read_table_id
+from garrison.fabric.table_id import TableCopy, TableId, decode_table_id, is_mass_removal, read_table_id
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import EngineLost, PeerError
@@ -55,10 +55,12 @@ class RegistrySync:
         self._open_bucket: Bucket | None = None
         self.position = 0
         """The engine's revision up to which the agents in memory are complete."""
-        self.table_id = ""
+        self._table = TableId()
         """The id of the engine's table that the agents in memory come from; empty before there is one."""
-        self._followed = ""
-        """The id of the table that is being read. It becomes `table_id` once the whole table was read."""
+        self._followed = TableId()
+        """The id of the table that is being read. It becomes `_table` once the whole table was read."""
+        self.former: TableCopy | None = None
+        """The copy that this node had of a lost table, if it had no agents and so needed no alarm."""
         self._is_detached = False
         self._missing: set[str] = set()
         """Agents that the engine lacks without a deletion record, until the whole table was read."""
@@ -88,9 +90,13 @@ class RegistrySync:
         """Starts from the copy on disk."""
         for agent in view.agents:
             self._agents.remember(agent)
-        self.position, self.table_id = view.position, view.table
+        self.position, self._table = view.position, view.table
         if view.agents:
             self.has_agents.set()
+
+    def copy(self) -> TableCopy:
+        """The origin of the agents in memory. Its position is unknown while another table is being read."""
+        return TableCopy(self._table, self.position if self._followed.id in ("", self._table.id) else 0)
 
     def alarm(self) -> str:
         """The reason why this node keeps its own agents, and the remedy; empty while it follows the engine."""
@@ -130,7 +136,7 @@ class RegistrySync:
         known = [model.agent_key(agent.id) for agent in self._agents.snapshot()]
 
         async def is_same() -> bool:
-            return (await self._read_table(bucket)).id == self._followed and await self._has_last_change(
+            return (await self._read_table(bucket)).id == self._followed.id and await self._has_last_change(
                 bucket
             )
 
@@ -169,9 +175,12 @@ class RegistrySync:
         Copies of an early version have no table id. One agent with the same key in the engine proves such a copy.
         """
         agents = self._agents.snapshot()
-        if not agents or (self.table_id and table.holds_for(self.table_id)):
+        if self._table.id and table.holds_for(self.copy()):
             return True
-        if self.table_id and table.id:
+        if not agents:
+            self.former = self.copy() if self._table.id else None
+            return True
+        if self._table.id and table.id:
             return False
         for agent in nlargest(MAX_PROOFS, agents, key=lambda agent: agent.revision):
             entry = await bucket.get(model.agent_key(agent.id))
@@ -196,9 +205,9 @@ class RegistrySync:
 
     async def _attach(self, table: TableId, bucket: Bucket) -> int:
         """The revision up to which memory has the whole table; 0 to read all of it."""
-        self._is_detached, self._missing, self._kept, self._followed = False, set(), set(), table.id
-        if self.table_id in ("", table.id):
-            self.table_id = table.id
+        self._is_detached, self._missing, self._kept, self._followed = False, set(), set(), table
+        if self._table.id in ("", table.id):
+            self._table = table
             self.position = await self._proven(bucket)
         else:
             self.position = 0
@@ -218,7 +227,7 @@ class RegistrySync:
         return 0
 
     def _end_catching_up(self) -> None:
-        is_recovered = self.table_id != self._followed
+        is_recovered = self._table.id != self._followed.id
         ids = [agent.id for agent in self._agents.snapshot()]
         self._lacks_newest = max(ids, key=int, default="") in self._missing | self._kept
         if is_recovered or not (self._lacks_newest or is_mass_removal(len(self._missing), len(ids))):
@@ -228,7 +237,7 @@ class RegistrySync:
             log.critical("%s", self.alarm())
         self._missing = set()
         if is_recovered:
-            self.table_id = self._followed
+            self._table = self._followed
             self._note_edit()
         self.has_agents.set()
         self.caught_up.set()
@@ -244,14 +253,14 @@ class RegistrySync:
         except PeerError as error:
             log.error("The id of the engine's table of agents is ignored: %s", error.reason)
             return True
-        if table.id == self._followed:
+        if table.id == self._followed.id:
             return True
-        if not table.holds_for(self._followed):
+        if not table.holds_for(TableCopy(self._followed)):
             return False
-        if self.table_id == self._followed:
-            self.table_id = table.id
+        if self._table.id == self._followed.id:
+            self._table = table
             self._note_edit()
-        self._followed = table.id
+        self._followed = table
         self._drop_all(self._kept)
         self._kept = set()
         return True

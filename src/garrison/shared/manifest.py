@@ -26,6 +26,8 @@ from typing import Annotated, Any
 from msgspec import Meta
 
 from garrison.fabric.records import decode_record
+from garrison.fabric.table_id import TableCopy, TableId, decode_table_id, encode_table_id
+from garrison.ground.errors import PeerError
 
 FOLDERS = {
     "etc/shared": "groups",
@@ -41,8 +43,9 @@ FILES = {"etc/authd.pass": "password"}
 COMPLETE = "complete"
 """The key of the table's id. It exists once a master has published all its files."""
 
-_TABLE = "table"
-"""The member for the table's id in the base on disk. It is no valid path, so earlier versions ignore it."""
+_TABLE, _ORIGIN = "table", "origin"
+"""Members of the base on disk: the table's id, and the whole `TableCopy`. They are no valid paths, so earlier versions
+ignore them."""
 
 MAX_PATH_BYTES = 400
 MAX_PART_BYTES = 200
@@ -191,14 +194,16 @@ def decode_item(value: bytes) -> SharedItem:
     return decode_record(value, SharedItem)
 
 
-def encode_base(tree: Tree, table: str = "") -> bytes:
-    """The base and the id of its manifest, as text for this node's disk."""
+def encode_base(tree: Tree, copy: TableCopy) -> bytes:
+    """The base and its origin, as text for this node's disk."""
     rows: dict[str, list[str | int]] = {path: [item.digest, item.size] for path, item in sorted(tree.items())}
-    return json.dumps({**rows, **({_TABLE: [table, 0]} if table else {})}).encode()
+    if copy.table.id:
+        rows |= {_TABLE: [copy.table.id, 0], _ORIGIN: [encode_table_id(copy.table).decode(), copy.position]}
+    return json.dumps(rows).encode()
 
 
-def decode_base(text: bytes) -> tuple[dict[str, SharedItem], str]:
-    """The base and the id of its manifest; empty for a damaged text, after which the node compares all files again."""
+def decode_base(text: bytes) -> tuple[dict[str, SharedItem], TableCopy]:
+    """The base and its origin; empty for a damaged text, after which the node compares all files again."""
     try:
         fields: Any = json.loads(text)
         tree = {
@@ -206,6 +211,9 @@ def decode_base(text: bytes) -> tuple[dict[str, SharedItem], str]:
             for path, (digest, size) in fields.items()
             if kind_of(path)
         }
-        return tree, str(fields.get(_TABLE, [""])[0])
-    except (ValueError, TypeError, AttributeError, IndexError):
-        return {}, ""
+        if _ORIGIN in fields:
+            table, position = fields[_ORIGIN]
+            return tree, TableCopy(decode_table_id(table.encode()), int(position))
+        return tree, TableCopy(TableId(id=str(fields.get(_TABLE, [""])[0])))
+    except (ValueError, TypeError, AttributeError, IndexError, PeerError):
+        return {}, TableCopy()

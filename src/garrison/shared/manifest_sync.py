@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from dataclasses import replace
 
 from garrison.fabric.link import Bucket, BucketEntry, CaughtUp, ClusterLink, FileStore
-from garrison.fabric.table_id import TableId, decode_table_id, encode_table_id, new_table_id
+from garrison.fabric.table_id import TableId, decode_table_id, encode_table_id, filled_from
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import EngineAway, FabricError, PeerError
@@ -51,6 +52,8 @@ class ManifestSync:
         """The manifest's id; None before a master has published all its files."""
         self.revisions: dict[str, int] = {}
         """The last known revision of each present entry."""
+        self.position = 0
+        """The last revision that this node has read, including deletions."""
         self.removed: set[str] = set()
         """Paths that somebody deleted on purpose, here or on the master."""
         self.is_caught_up = False
@@ -79,6 +82,7 @@ class ManifestSync:
             nonlocal fresh, table
             fresh, table, self.is_caught_up = {}, None, False
             self.revisions.clear()
+            self.position = 0
             return True
 
         async for change in bucket.watch(stop, 0, list(self._planner.base), begins):
@@ -89,6 +93,7 @@ class ManifestSync:
                 self.part_heard_at = None
                 self._wake.set()
                 continue
+            self.position = max(self.position, change.revision)
             target = self.files if fresh is None else fresh
             if isinstance(change, BucketEntry) and change.key == manifest.COMPLETE:
                 table = self._read_table(change)
@@ -150,7 +155,10 @@ class ManifestSync:
 
     async def end_version(self) -> TableId | None:
         """Tells the other nodes that the published files are one version. Returns the manifest's id."""
-        table = self.table if self.table is not None and self.table.id else new_table_id(self._entropy)
+        table = self.table
+        if table is None or not table.id:
+            last_revision = max(self.revisions.values(), default=0)
+            table = replace(filled_from(self._planner.copy, self._entropy), restored_at=last_revision)
         try:
             key = manifest.COMPLETE
             await self.write(key, encode_table_id(table), self.revisions.get(key, 0))

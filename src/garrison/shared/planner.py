@@ -6,7 +6,7 @@ recognizes a manifest that lost its files.
 
 from __future__ import annotations
 
-from garrison.fabric.table_id import TableId, is_mass_removal
+from garrison.fabric.table_id import TableCopy, TableId, is_mass_removal
 from garrison.shared import manifest
 from garrison.shared.group_store import AR_CONF
 from garrison.shared.manifest import DeleteFile, SharedItem, Step, Tree, WithdrawFile
@@ -23,8 +23,10 @@ class SharedPlanner:
 
     def __init__(self) -> None:
         self.base: dict[str, SharedItem] = {}
-        self.snapshot = ""
-        """The id of the manifest that `base` comes from; empty when it is unknown."""
+        self.copy = TableCopy()
+        """The manifest that `base` comes from, and its last revision on this disk; empty when it is unknown."""
+        self.former: TableCopy | None = None
+        """The copy that this node had of a lost manifest, if the new one has all its files and so needed no alarm."""
         self.alarm = ""
         """The reason why this node does not follow the cluster's files, and the remedy; empty while it does."""
 
@@ -41,7 +43,7 @@ class SharedPlanner:
             may_act = is_master or not self.base
             steps = manifest.plan(self.base, local, truth, is_master=is_master, is_complete=False)
             return steps if may_act else []
-        if not self.snapshot or self.snapshot == table.id:
+        if self.copy.table.id in ("", table.id):
             steps = manifest.plan(self.base, local, truth, is_master=is_master, is_complete=True)
             removals = {
                 step.path
@@ -56,9 +58,16 @@ class SharedPlanner:
                 "with --accept-loss when they were deleted on purpose"
             )
             return [step for step in steps if step.path not in removals]
-        if table.holds_for(self.snapshot):  # the cluster was recovered: its files replace the local ones
+        if table.holds_for(self.copy):  # the cluster was recovered: its files replace the local ones
             return manifest.plan({}, local, truth, is_master=False, is_complete=True)
         steps = manifest.plan({}, local, truth, is_master=is_master, is_complete=True)
+        if table.is_behind(self.copy):  # a file that this node lacks was deleted on purpose
+            if all(step.path == AR_CONF for step in steps):
+                return steps
+            self.alarm = (
+                f"the cluster engine has older shared files than this node, which keeps its own: {RECOVER}"
+            )
+            return []
         if manifest.only_adds(steps, local.keys() - {AR_CONF}):
             return steps
         self.alarm = (
@@ -72,16 +81,21 @@ class SharedPlanner:
         counted = removals if len(removals) > MAX_DELETED_BY_HAND else lost_by_engine
         return is_mass_removal(len(counted), max(len(local), len(truth)))
 
-    def learn(self, local: Tree, truth: Tree, table: TableId | None) -> bool:
+    def learn(self, local: Tree, truth: Tree, table: TableId | None, position: int) -> bool:
         """True when the base changed. Files that disk and truth have alike join it.
 
-        `table` is None after an incomplete round: the base then keeps the id of its manifest.
+        `position` is the manifest's revision at the start of the round. `table` is None after an incomplete round: the
+        base then keeps its origin.
         """
-        before = (self.snapshot, dict(self.base))
+        before = (self.copy, dict(self.base))
         if self.alarm:
             return False
-        if table is not None and table.id != self.snapshot:
+        if table is not None and table.id != self.copy.table.id:
             self.base = {path: item for path, item in self.base.items() if path in truth}
-            self.snapshot = table.id
+            if not table.holds_for(self.copy):
+                self.former = self.copy
+            self.copy = TableCopy(table, position)
+        elif table is not None:
+            self.copy = TableCopy(table, max(position, self.copy.position))
         self.base |= manifest.common(local, truth)
-        return before != (self.snapshot, self.base)
+        return before != (self.copy, self.base)

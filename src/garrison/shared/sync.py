@@ -120,7 +120,7 @@ class SharedFiles:
 
     async def run(self, stop: Stop) -> None:
         """Runs rounds until `stop`, also while the engine is away."""
-        self.planner.base, self.planner.snapshot = manifest.decode_base(self._read_base())
+        self.planner.base, self.planner.copy = manifest.decode_base(self._read_base())
         task_set = TaskSet("shared")
         task_set.start(keep_running(self._clock, self.manifest.run, stop, name="shared files"), name="follow")
         try:
@@ -163,7 +163,7 @@ class SharedFiles:
                     await self._compared.wait()
 
     async def _synchronize(self, started: datetime, local: dict[str, SharedItem]) -> None:
-        seen, table = dict(self.manifest.revisions), self.manifest.table
+        seen, table, position = dict(self.manifest.revisions), self.manifest.table, self.manifest.position
         unread = {path: item for path, item in self.planner.base.items() if self._disk.is_unread(path)}
         steps = self._plan({**local, **unread})
         waiting = self._waiting(steps, unread)
@@ -177,7 +177,7 @@ class SharedFiles:
             table = await self.manifest.end_version()
         self._note_round(started, local, done)
         local = _after(local, done)  # a file that was deleted just now is no part of the base
-        if self.planner.learn(local, self.manifest.files, table if is_tried else None) or done:
+        if self.planner.learn(local, self.manifest.files, table if is_tried else None, position) or done:
             await self._save_base()
         self._settling.wrote(local)
         self._unfinished = {group_of(path) for path in {*undone, *waiting, *unread}}
@@ -270,16 +270,27 @@ class SharedFiles:
     async def publish_all(self, *, is_tried: bool = False) -> int:
         """The number of files on this disk that the cluster lacks or has otherwise; publishes them unless `is_tried`.
 
-        The cluster's former contents are kept as versions. `FabricError` or `StoreError` when a file cannot be published.
+        If the cluster's files come from an older copy, this also deletes the files that this copy lacks, and it leaves
+        files alone that were changed in the cluster since. The cluster's former contents are kept as versions.
+        `FabricError` or `StoreError` when a file cannot be published.
         """
         async with self._lock:
             local = await asyncio.to_thread(self._disk.tree)
-            files = self.manifest.files
-            paths = [path for path, item in local.items() if path != AR_CONF and files.get(path) != item]
+            files, revisions, table = self.manifest.files, self.manifest.revisions, self.manifest.table
+            steps: list[Step] = [
+                PublishFile(path) for path in sorted(local) if files.get(path) != local[path]
+            ]
+            if table is not None and table.is_behind(self.planner.copy):
+                steps += [
+                    WithdrawFile(path)
+                    for path in sorted(files.keys() - local.keys() - self.planner.base.keys())
+                ]
+                steps = [step for step in steps if revisions.get(step.path, 0) <= table.restored_at]
+            steps = [step for step in steps if step.path != AR_CONF]
             if not is_tried:
-                for path in sorted(paths):
-                    await self.steps.do(PublishFile(path), self.manifest.revisions.get(path, 0))
-            return len(paths)
+                for step in steps:
+                    await self.steps.do(step, revisions.get(step.path, 0))
+            return len(steps)
 
     async def accept_removals(self) -> None:
         """Deletes files from the cluster that are gone from the master's disk."""
@@ -287,10 +298,6 @@ class SharedFiles:
             local = await asyncio.to_thread(self._disk.tree)
             self.manifest.removed |= self.planner.base.keys() - local.keys()
         await self.round()
-
-    def snapshot_id(self) -> str:
-        """The id of the manifest that this node's files were last equal to."""
-        return self.planner.snapshot
 
     def alarm(self) -> str:
         """See `SharedPlanner.alarm`."""
@@ -337,7 +344,7 @@ class SharedFiles:
     async def _save_base(self) -> None:
         try:
             make_folder(self._base_path.parent)
-            text = manifest.encode_base(self.planner.base, self.planner.snapshot)
+            text = manifest.encode_base(self.planner.base, self.planner.copy)
             await asyncio.to_thread(write_atomic, self._base_path, text)
         except StoreError as error:
             self._faults.note(BASE_FILE, error)

@@ -680,3 +680,36 @@ def test_new_users_of_another_master_wait_for_a_recovery(tmp_path: Path) -> None
                     await until(lambda: _looked(worker, is_lost=False))
 
     run(work())
+
+
+@pytest.mark.parametrize("is_from_0_3_0", [False, True])
+@pytest.mark.parametrize("is_stale_first", [False, True])
+def test_a_deleted_role_stays_deleted_whichever_copy_fills_the_engine(
+    tmp_path: Path, is_stale_first: bool, is_from_0_3_0: bool
+) -> None:
+    async def work() -> None:
+        hub = Hub()
+        async with api_node(tmp_path / "new", hub=hub, name="new") as master:
+            await master.call("POST", "/security/roles", body={"name": "night"})
+            async with api_node(tmp_path / "old", hub=hub, name="old", is_master=False) as worker:
+                assert worker.store.security() == master.store.security()
+            await master.call("DELETE", "/security/roles", {"role_ids": "100"})
+            newest = master.store.security()
+            assert 100 not in newest.roles
+        for path in tmp_path.glob("*/api/configuration/security/security.json") if is_from_0_3_0 else ():
+            path.write_text(
+                json.dumps({k: v for k, v in json.loads(path.read_text()).items() if k != "table"})
+            )
+        hub.lose_data()
+        one, other = ("old", "new") if is_stale_first else ("new", "old")
+        async with api_node(tmp_path / one, hub=hub, name=one) as first:
+            await until(lambda: bool(first.store.copy.table.positions))
+            async with api_node(tmp_path / other, hub=hub, name=other, is_master=False) as second:
+                if is_stale_first:
+                    await until(lambda: _looked(second, is_lost=True))
+                    await second.store.restore()
+                    await until(lambda: _looked(second, is_lost=False))
+                await until(lambda: first.store.security() == second.store.security() == newest)
+                assert not first.store.alarm() and not second.store.alarm()
+
+    run(work())

@@ -10,11 +10,14 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import pytest
+
 from garrison.cluster.recovery.commands import RecoveryCommands
 from garrison.cluster.recovery.plan import PushedCopy
 from garrison.fabric.dispatcher import Dispatcher
 from garrison.ground.clock import SystemClock
 from garrison.ground.tasks import start
+from garrison.shared.sync import SharedFiles
 from tests.registry import test_store as agents
 from tests.registry.test_store import order
 from tests.shared import test_sync as files
@@ -30,12 +33,14 @@ class World:
     def __init__(self, folder: Path) -> None:
         self.hub = Hub()
         self.issued: set[str] = set()
+        self.master, self.starts = "m", 10
+        self.stopped: set[str] = set()
         names = ("m", "w1", "w2")
         self.agents = {
             name: agents.Node(self.hub, folder / "keys", name, seed=place) for place, name in enumerate(names)
         }
         self.files = {
-            name: files.Node(self.hub, folder / "files" / name, name, lambda name=name: name == "m")
+            name: files.Node(self.hub, folder / "files" / name, name, lambda name=name: name == self.master)
             for name in names
         }
         self.commands = {name: self._commands(name) for name in names}
@@ -45,8 +50,10 @@ class World:
             link=self.hub.link(name),
             registry=self.agents[name].registry,
             shared=self.files[name].files,
-            lease=SimpleNamespace(is_held=lambda: name == "m"),
-            presence=SimpleNamespace(nodes=lambda: [SimpleNamespace(name=each) for each in self.agents]),
+            lease=SimpleNamespace(is_held=lambda: name == self.master),
+            presence=SimpleNamespace(
+                nodes=lambda: [SimpleNamespace(name=each) for each in self.agents if each not in self.stopped]
+            ),
         )
         issued: Any = SimpleNamespace(of_node=lambda node: node in self.issued)
         pushed: Any = SimpleNamespace(
@@ -66,6 +73,24 @@ class World:
                 await node.clock.advance(1)
             await asyncio.sleep(0.01)
         return await recovering
+
+    @asynccontextmanager
+    async def started(self, *names: str) -> AsyncIterator[None]:
+        """Run these nodes from their disks, as after a restart."""
+        for name in names:
+            keys, shared = self.agents[name], self.files[name]
+            self.starts += 1
+            self.agents[name] = agents.Node(self.hub, keys.home.root.parent, name, seed=self.starts)
+            link, entropy = self.hub.link(name), SeededEntropy(self.starts + 100)
+            shared.files = SharedFiles(link, shared.root, shared.clock, shared.is_master, entropy, 0)
+            self.commands[name] = self._commands(name)
+        self.stopped -= set(names)
+        async with (
+            agents.running(*map(self.agents.__getitem__, names)),
+            files.running(*map(self.files.__getitem__, names)),
+        ):
+            yield
+        self.stopped |= set(names)
 
     def counts(self) -> list[int]:
         return [node.registry.count() for node in self.agents.values()]
@@ -132,5 +157,79 @@ def test_files_that_are_gone_from_the_master_come_back_or_go_as_a_person_says(tm
                 assert master.files.alarm()
                 assert (await world.recover(accept_loss=is_accepted))["late"] == []
                 await until(lambda left=left: all(rules(node) == left for node in world.files.values()))
+
+    asyncio.run(scene())
+
+
+async def lose_engine_while_stale(world: World, stale: list[str], *, only_deletes: bool) -> None:
+    """Change agents and files while the `stale` nodes are stopped. Then stop all nodes, and lose the engine's data."""
+    master, world.stopped = world.files["m"], set(world.files)
+    for name in ("kept", "changed", "deleted"):
+        master.write(f"etc/rules/{name}.xml", "old")
+    async with world.started("m"):
+        registry = world.agents["m"].registry
+        async with world.started(*stale):
+            for name in ("purged",) if only_deletes else ("purged", "removed", "moved"):
+                await registry.enroll(order(name))
+            await until(
+                lambda: all(world.agents[name].registry.agents() == registry.agents() for name in stale)
+            )
+            await until(lambda: all(rules(world.files[name]) == 3 for name in stale))
+        await registry.remove("001", purge=True)
+        (master.root / "etc/rules/deleted.xml").unlink()
+        if not only_deletes:
+            await registry.remove("002", purge=False)
+            await registry.change_groups("003", lambda groups: ("web",))
+            await registry.enroll(order("removed"))
+            master.write("etc/rules/changed.xml", "new")
+        await files.at_rest(master)
+        last = await world.hub.link("m").bucket("manifest")
+        revision = max(entry.revision for entry in await last.entries())
+        await until(lambda: master.files.planner.copy.position == revision)
+    world.hub.lose_data()
+
+
+def data_of(world: World, name: str) -> object:
+    records = sorted(world.agents[name].registry.records(), key=lambda agent: agent.id)
+    return records, {path.name: path.read_text() for path in (world.files[name].root / "etc/rules").iterdir()}
+
+
+@pytest.mark.parametrize("only_deletes", [False, True])
+@pytest.mark.parametrize("first_master", ["m", "w1"])
+def test_the_newest_copy_wins_whichever_node_starts_first(
+    tmp_path: Path, first_master: str, only_deletes: bool
+) -> None:
+    async def scene() -> None:
+        world = World(tmp_path)
+        await lose_engine_while_stale(world, ["w1", "w2"], only_deletes=only_deletes)
+        newest, world.master = data_of(world, "m"), first_master
+        async with world.started(first_master), world.started(*world.stopped):
+            assert (await world.recover())["late"] == []
+            await until(lambda: all(data_of(world, name) == newest for name in world.files))
+
+    asyncio.run(scene())
+
+
+def test_a_newer_copy_that_returns_after_a_recovery_wins_and_later_changes_stay(tmp_path: Path) -> None:
+    async def scene() -> None:
+        world = World(tmp_path)
+        await lose_engine_while_stale(world, ["w1", "w2"], only_deletes=False)
+        world.master = "w1"
+        async with world.started("w1", "w2"):
+            await world.recover()
+            world.files["w1"].write("etc/rules/later.xml", "later")
+            await files.at_rest(world.files["w1"])
+            async with world.started("m"):
+                assert world.agents["m"].registry.alarm() and world.files["m"].files.alarm()
+                done = await world.recover()
+                assert (done["agents_from"], done["files_from"], done["agents"]["removed"]) == ("m", "m", 2)
+                await until(lambda: data_of(world, "w1") == data_of(world, "w2") == data_of(world, "m"))
+                live = world.agents["w2"].registry.agents()
+                assert [(agent.id, agent.groups) for agent in live] == [("003", ("web",)), ("004", ())]
+                texts = [
+                    world.files["w2"].read(f"etc/rules/{name}.xml")
+                    for name in ("changed", "deleted", "later")
+                ]
+                assert texts == ["new", None, "later"]
 
     asyncio.run(scene())

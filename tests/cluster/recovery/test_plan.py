@@ -7,7 +7,9 @@ from functools import partial
 
 import pytest
 
-from garrison.cluster.recovery.plan import PushedCopy, Snapshot, source_of_agents, source_of_files
+from garrison.cluster.recovery.plan import PushedCopy, Snapshot, source_of
+from garrison.cluster.recovery.stores import AGENTS, FILES, USERS
+from garrison.fabric.table_id import TableCopy, TableId
 from garrison.ground.errors import PeerError
 from garrison.ground.questions import convert, plain
 
@@ -22,10 +24,26 @@ decode_copy = partial(convert, kind=PushedCopy)
 
 def test_the_newest_snapshot_of_the_table_with_most_agents_is_the_source() -> None:
     everybody = [OLD, OTHER, FRESH, NEW]
-    assert source_of_agents(everybody) == NEW
-    assert source_of_files(everybody, NEW) == NEW
-    assert source_of_files(everybody, OLD) == OTHER
-    assert source_of_agents([FRESH]) is None and source_of_files([FRESH], None) is None
+    assert source_of(AGENTS, everybody) == NEW
+    assert source_of(FILES, [OLD, NEW, replace(NEW, node="w4", position=60)]) == NEW
+    assert source_of(AGENTS, [FRESH]) is None and source_of(FILES, [FRESH]) is None
+
+
+def test_each_store_comes_from_the_node_with_its_own_newest_copy() -> None:
+    lost = replace(NEW, users_alarm="lost")
+    nodes = [
+        replace(lost, node=store.name, copies={
+            other.name: TableCopy(TableId(id="a"), 9 if other is store else 5) for other in (AGENTS, FILES, USERS)
+        })
+        for store in (AGENTS, FILES, USERS)
+    ]  # fmt: skip
+    assert [source_of(store, nodes) for store in (AGENTS, FILES, USERS)] == nodes
+
+
+def test_a_copy_from_before_an_earlier_recovery_loses_although_it_is_larger() -> None:
+    recovered = TableCopy(TableId(id="z", replaces=("a",), positions={"a": 50}), 3)
+    later = replace(OLD, node="w2", agents=2, copies={AGENTS.name: recovered})
+    assert source_of(AGENTS, [OLD, later]) == later
 
 
 def test_a_snapshot_travels_whole_and_nonsense_is_refused() -> None:

@@ -13,8 +13,10 @@ from pathlib import Path
 import pytest
 
 from garrison.cli.backup import archive_store
-from garrison.cli.backup.archive_store import HISTORY, KEYS, LIST, read_archive, write_archive
+from garrison.cli.backup.archive_store import HISTORY, KEYS, LIST, USERS, read_archive, write_archive
+from garrison.cli.backup.hosts_store import save_hosts
 from garrison.cli.main import main
+from garrison.enrollment.password_store import make_password
 from garrison.ground.errors import StoreError
 from garrison.hosts.tables import PACKAGES
 from garrison.registry.model import Agent
@@ -41,6 +43,7 @@ def test_a_cluster_comes_up_anew_from_its_backup(tmp_path: Path) -> None:
         nodes.change("m1", "add_group", {"group": "g1"})
         nodes.change("m1", "assign_group", {"id": "001", "group": "g1"})
         (nodes["m1"].home / "etc/rules/own.xml").write_bytes(RULES)
+        (nodes["m1"].home / "etc/authd.pass").write_text("former\n")
         key = nodes.ask("m1", "agent_line", {"id": "001"})["line"].split()[3]
         nodes.wait(
             lambda: nodes.ask("m1", "terms"), what="the first term, written a moment after the election"
@@ -54,12 +57,14 @@ def test_a_cluster_comes_up_anew_from_its_backup(tmp_path: Path) -> None:
         again = nodes.garrison("m1", "backup", str(file))
         assert again.returncode == 1 and "--force" in again.stderr
     with cluster(tmp_path / "two") as nodes:
+        (nodes["m1"].home / "etc/authd.pass").write_text(f"{make_password()}\n")
         tried = nodes.garrison("m1", "restore", str(file), "--dry-run")
         assert tried.returncode == 0 and agents(nodes) == {}, tried.stderr
         done = nodes.garrison("m1", "restore", str(file))
         assert done.returncode == 0 and "2 agents imported" in done.stdout, done.stdout + done.stderr
         nodes.wait(lambda: agents(nodes) == {"001": ["default", "g1"], "002": ["default"]}, what="its agents")
         assert "all.tar.gz.hosts are restored" in done.stdout
+        assert (nodes["m1"].home / "etc/authd.pass").read_text() == "former\n"
         assert (nodes["m1"].home / "etc/rules/own.xml").read_bytes() == RULES
         nodes.wait(lambda: nodes.ask("m1", "status")["rules"] > 300, what="the rules are in use")
         again = nodes.garrison("m1", "restore", str(file))
@@ -170,3 +175,43 @@ def test_files_that_are_no_backups_are_refused_whole(
         read_archive(cut)
     assert main(["restore", str(cut), "--home", str(tmp_path)]) == 1
     assert "cannot be read as a backup" in capsys.readouterr().err
+
+
+def test_a_restore_keeps_newer_files_and_still_restores_the_hosts(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    home, file = tmp_path / "home", tmp_path / "all.tar.gz"
+    assert (
+        main(
+            [
+                "init",
+                "manager",
+                "--home",
+                str(home),
+                "--key",
+                "k" * 32,
+                "--bind",
+                "127.0.0.1",
+                "--password",
+                "own",
+            ]
+        )
+        == 0
+    )
+    newer = {
+        "etc/shared/default/allowed.txt": b"new\n",
+        "etc/shared/default/agent.conf": b"<agent_config></agent_config>",
+        "etc/authd.pass": b"own\n",
+    }
+    for name, content in newer.items():
+        (home / name).write_bytes(content)
+    write_archive(file, "wazuh", "m1", {KEYS: b"", USERS: b"saved", **dict.fromkeys(newer, b"old\n")})
+    with HostLab(tmp_path / "former") as lab:
+        lab.put(1, PACKAGES, name="xz")
+    save_hosts(tmp_path / "former", file)
+    assert main(["restore", str(file), "--home", str(home)]) == 1
+    printed = capsys.readouterr()
+    assert {name: (home / name).read_bytes() for name in newer} == newer
+    assert all(f"not imported: {name}" in printed.err for name in newer)
+    assert "all.tar.gz.hosts are restored" in printed.out
+    assert (home / "queue/restored-users.json").read_bytes() == b"saved"

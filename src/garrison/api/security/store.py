@@ -1,11 +1,14 @@
 """Stores the API's users, roles, policies and rules, and the key of its tokens, for the whole cluster.
 
     bucket `security`   `document`: the value of `model.Security`;  `keys`: the private key of the tokens (PEM)
-                        `replaces`: digests of former keys, see below
+                        `replaces`: digests of former keys;  `table`: the id of a restored table, see below
 
 The master creates missing entries, from its local copy if it has one. The key is created once. A node whose copy has
 another key therefore knows that the engine lost its data. It keeps its copy until `garrison cluster recover` restores it,
 or adds the digest of its key to `replaces`.
+
+A node with the same key may have a newer copy than the one that filled the engine. `table` tells it so (see
+`fabric.table_id`), and it keeps its copy in the same way. A table that was never restored has its key's digest as its id.
 
 Every change is a compare-and-set of the whole document. A random mark in the document lets its author recognize the
 change when the engine's answer was lost. Each node keeps a copy on its disk (mode 0600) and uses it while the engine is
@@ -19,6 +22,7 @@ import hashlib
 import json
 import logging
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, TypeVar
@@ -27,13 +31,25 @@ from garrison.api.http.errors import failure
 from garrison.api.http.settings import ApiSettings
 from garrison.api.http.settings_load import FOLDER
 from garrison.api.security import passwords, rights_table
+from garrison.api.security.importing import import_users
 from garrison.api.security.local_copy_store import SecurityCopy
 from garrison.api.security.model import MAX_BYTES, Security, decode_security, encode_security, first_security
 from garrison.api.security.token import KeyPair, new_key_pair
-from garrison.fabric.link import Bucket, BucketEntry, CaughtUp, ClusterLink
+from garrison.cluster.questions.recovery import ImportedUsers
+from garrison.config.home import Home
+from garrison.fabric.link import Bucket, BucketEntry, BucketWrite, CaughtUp, ClusterLink
+from garrison.fabric.table_id import (
+    TableCopy,
+    TableId,
+    encode_table_id,
+    filled_from,
+    renewed,
+    stored_table_id,
+)
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import (
+    Conflict,
     EngineAway,
     EngineLost,
     FabricError,
@@ -47,7 +63,7 @@ from garrison.ground.tasks import Stop, TaskSet, follow, keep_running, pause
 
 log = logging.getLogger(__name__)
 
-BUCKET, DOCUMENT, KEYS, REPLACES = "security", "document", "keys", "replaces"
+BUCKET, DOCUMENT, KEYS, REPLACES, TABLE = "security", "document", "keys", "replaces", "table"
 MAX_REPLACED = 100
 """Digests of former keys. Halving it makes a long absent node need one more recovery; doubling it only take more
 space."""
@@ -84,7 +100,8 @@ class SecurityStore:
     ) -> None:
         """`show_passwords` gets the passwords of a new cluster once, by user."""
         self._link = link
-        self._copy = SecurityCopy(root / FOLDER / "security")
+        self._files = SecurityCopy(root / FOLDER / "security")
+        self._saved = Home(root).restored_users
         self._settings = settings
         self._clock = clock
         self._entropy = entropy
@@ -92,6 +109,10 @@ class SecurityStore:
         self._show_passwords = show_passwords
         self._current: tuple[Security, int] | None = None
         self._keys: KeyPair | None = None
+        self.copy = TableCopy()
+        """The origin of this node's data."""
+        self._table = TableId()
+        """The id of the engine's table when this node last found that it may follow it."""
         self._open: Bucket | None = None
         self._lookups = RateLimit(burst=LOOKUPS_PER_S, per_s=LOOKUPS_PER_S)
         self._copy_is_stale = asyncio.Event()
@@ -175,12 +196,50 @@ class SecurityStore:
             raise failure(1000, "there are too many users, roles and policies: delete some first", status=400)
         return text
 
+    # -- backups ------------------------------------------------------------------------------------------------
+
+    def export(self) -> bytes:
+        """This node's document; empty before it has one."""
+        return encode_security(self._current[0]) if self._current is not None else b""
+
+    async def import_saved(self, *, is_tried: bool, is_replacing: bool) -> ImportedUsers:
+        """Import the users that `garrison restore` left for this node; see `importing`. `StoreError` for a bad file."""
+        try:
+            saved = decode_security(await asyncio.to_thread(self._saved.read_bytes))
+        except (OSError, PeerError) as error:
+            raise StoreError(str(self._saved), str(error)) from error
+        if is_tried and self._current is not None:
+            return import_users(self.security(), saved, is_replacing=is_replacing)[1]
+        outcome = await self.change(lambda present: import_users(present, saved, is_replacing=is_replacing))
+        if outcome.users:
+            log.info("Restored %d users of the API. They have the passwords of the backup.", outcome.users)
+            if not outcome.kept:
+                await asyncio.to_thread(self._files.drop_first_passwords)
+        return outcome
+
+    async def _import_waiting(self, stop: Stop) -> None:
+        """Import the users of a restore that ran before the node's first start."""
+        while not stop.is_set() and await asyncio.to_thread(self._saved.exists):
+            await self.ready.wait()
+            try:
+                outcome = await self.import_saved(is_tried=False, is_replacing=False)
+            except FabricError as error:
+                log.warning("The users of the backup are not restored yet: %s", error)
+                await pause(self._clock, CHANGE_WITHIN_S, stop)
+                continue
+            if outcome.differences:
+                log.error(
+                    "This cluster has users of its own, so those of the backup are left out: see garrison restore"
+                )
+            await asyncio.to_thread(self._saved.unlink, missing_ok=True)
+
     # -- following the engine -----------------------------------------------------------------------------------
 
     async def run(self, stop: Stop) -> None:
         """Follow the engine until `stop`. While this node is the master, it creates missing data."""
-        if (saved := await asyncio.to_thread(self._copy.load)) is not None:
-            security, self._keys = saved
+        if (saved := await asyncio.to_thread(self._files.load)) is not None:
+            security, self._keys, copy = saved
+            self.copy = copy if copy.table.id else replace(copy, table=_first_table(self._keys.private_pem()))
             self._current = (security, 0)
             self.ready.set()
         task_set = TaskSet("security")
@@ -188,15 +247,20 @@ class SecurityStore:
         task_set.start(
             keep_running(self._clock, self._make_missing, stop, name="first security"), name="first"
         )
+        task_set.start(
+            keep_running(self._clock, self._import_waiting, stop, name="saved users"), name="saved"
+        )
         try:
             await follow(self._clock, self._watch_table, stop, name="security data")
         finally:
             await task_set.end()
+            if self._copy_is_stale.is_set():
+                await self._save_copy()
 
     async def _watch_table(self, stop: Stop) -> None:
         async for change in (await self._bucket()).watch(stop, begins=self._watch_from_start):
             if isinstance(change, BucketEntry):
-                if change.key == KEYS and not await self._is_ours(await self._bucket()):
+                if change.key in (KEYS, TABLE) and not await self._is_ours(await self._bucket()):
                     break
                 self._accept(change)
             elif not isinstance(change, CaughtUp):
@@ -211,15 +275,26 @@ class SecurityStore:
         return True
 
     async def _is_ours(self, bucket: Bucket) -> bool:
-        """False when the engine lost its data and another node created new users."""
-        if self._keys is None or (entry := await bucket.get(KEYS)) is None:
+        """False when the engine lost its data, and another node created new users or filled it from an older copy."""
+        if (entry := await bucket.get(KEYS)) is None:
             return True
-        own = _digest(self._keys.private_pem())
-        is_ours = own == _digest(entry.value) or own in _digests(await bucket.get(REPLACES))
+        table = await _table_of(bucket, entry)
+        if self._keys is None:
+            is_ours = True
+        elif (own := _digest(self._keys.private_pem())) != _digest(entry.value):
+            is_ours = own in _digests(await bucket.get(REPLACES))
+        else:
+            is_ours = self._current is None or table.holds_for(self.copy) or await self._is_equal(bucket)
         if not is_ours and not self._is_lost:
             log.critical("%s", _LOST)
         self._is_lost = not is_ours
+        if is_ours:
+            self._table = table
         return is_ours
+
+    async def _is_equal(self, bucket: Bucket) -> bool:
+        entry = await bucket.get(DOCUMENT)
+        return entry is not None and decode_security(entry.value) == self.security()
 
     def alarm(self) -> str:
         """The reason why this node ignores the engine's data, and the remedy; empty when it does not."""
@@ -230,15 +305,30 @@ class SecurityStore:
         bucket, entry = await self._bucket(), await (await self._bucket()).get(KEYS)
         if self._current is None or self._keys is None:
             raise EngineAway("this node has no users to restore")
+        table = TableId()
         if entry is not None:
             await self._replace(bucket, _digest(entry.value))
-        await bucket.put(KEYS, self._keys.private_pem())
-        await bucket.put(DOCUMENT, encode_security(self._current[0]))
+            table = await _table_of(bucket, entry)
+        writes = []
+        for key, value in self._entries(renewed(table, [self.copy], self._entropy)).items():
+            present = await bucket.get(key)
+            writes.append(BucketWrite(key=key, value=value, revision=present.revision if present else 0))
+        await bucket.write(writes)
+
+    def _entries(self, table: TableId) -> dict[str, bytes]:
+        """This node's data as entries. They are written together, so that `table` always describes the document."""
+        document = encode_security(self.security())
+        return {TABLE: encode_table_id(table), KEYS: self.keys().private_pem(), DOCUMENT: document}
 
     async def give_up(self) -> None:
         """Accept the engine's users in place of this node's own."""
-        if self._keys is not None:
-            await self._replace(await self._bucket(), _digest(self._keys.private_pem()))
+        bucket = await self._bucket()
+        if self._keys is None or (entry := await bucket.get(KEYS)) is None:
+            return
+        if (own := _digest(self._keys.private_pem())) != _digest(entry.value):
+            await self._replace(bucket, own)
+        elif not (table := await _table_of(bucket, entry)).holds_for(self.copy):
+            await bucket.put(TABLE, encode_table_id(renewed(table, [self.copy], self._entropy)))
 
     async def _replace(self, bucket: Bucket, digest: str) -> None:
         known = _digests(await bucket.get(REPLACES))
@@ -253,11 +343,14 @@ class SecurityStore:
     def _accept(self, entry: BucketEntry) -> None:
         try:
             if entry.key == KEYS:
-                self._keys = KeyPair(entry.value)
+                former, self._keys = self._keys, KeyPair(entry.value)
+                if former is not None and former.private_pem() != self._keys.private_pem():
+                    self.copy = TableCopy(self._table)  # the document of this key follows
             elif entry.key == DOCUMENT:
                 if self._current is not None and self._current[1] >= entry.revision:
                     return
                 self._current = (decode_security(entry.value), entry.revision)
+                self.copy = TableCopy(self._table, entry.revision)
         except PeerError as error:
             log.error(
                 "The engine's entry %s of the API's security is invalid and ignored: %s",
@@ -283,8 +376,14 @@ class SecurityStore:
         """Create the key and the document unless another node did."""
         bucket = await self._bucket()
         if await bucket.get(KEYS) is None:
-            keys = self._keys if self._keys is not None else await asyncio.to_thread(new_key_pair)
-            await self._create(bucket, KEYS, keys.private_pem())
+            if self.ready.is_set():
+                entries = self._entries(filled_from(self.copy, self._entropy))
+                with suppress(Conflict):
+                    await bucket.write(
+                        [BucketWrite(key=key, value=value, revision=0) for key, value in entries.items()]
+                    )
+            else:
+                await self._create(bucket, KEYS, (await asyncio.to_thread(new_key_pair)).private_pem())
         if not await self._is_ours(bucket):
             return
         if await bucket.get(DOCUMENT) is None:
@@ -312,7 +411,7 @@ class SecurityStore:
             name: await asyncio.to_thread(passwords.hashed, password, self._entropy.bytes(16))
             for name, password in new_passwords.items()
         }
-        path = await asyncio.to_thread(self._copy.save_first_passwords, new_passwords)
+        path = await asyncio.to_thread(self._files.save_first_passwords, new_passwords)
         first = first_security(hashes)
         given = self._settings.security
         if given:
@@ -328,14 +427,30 @@ class SecurityStore:
     async def _save_copies(self, stop: Stop) -> None:
         while not stop.is_set():
             await self._copy_is_stale.wait()
-            self._copy_is_stale.clear()
-            try:
-                security, revision = self._current or (None, 0)
-                await asyncio.to_thread(self._copy.save, security, revision, self._keys)
-            except StoreError as error:
-                self._copy_is_stale.set()
-                log.error("The local copy of the API's security is not up to date: %s", error)
-            await pause(self._clock, 1.0, stop)
+            if not await self._save_copy():
+                await pause(self._clock, 1.0, stop)
+
+    async def _save_copy(self) -> bool:
+        """False after a failure, which is logged."""
+        self._copy_is_stale.clear()
+        try:
+            await asyncio.to_thread(
+                self._files.save, self._current[0] if self._current else None, self.copy, self._keys
+            )
+        except StoreError as error:
+            self._copy_is_stale.set()
+            log.error("The local copy of the API's security is not up to date: %s", error)
+            return False
+        return True
+
+
+def _first_table(pem: bytes) -> TableId:
+    return TableId(id=_digest(pem)[:32])
+
+
+async def _table_of(bucket: Bucket, keys: BucketEntry) -> TableId:
+    table = await stored_table_id(bucket, TABLE)
+    return table if table.id else _first_table(keys.value)
 
 
 def _digest(pem: bytes) -> str:

@@ -3,8 +3,9 @@
     garrison-backup.json    format, cluster, node, time; SHA-256 and size of every other part
     etc/client.keys         the registered agents, in the stock format
     groups.json             the groups of each agent
+    users.json              users with the hashes of their passwords, roles, policies and rules of the API
     etc/shared/..., etc/rules/..., etc/decoders/..., etc/lists/..., etc/authd.pass
-    node/ossec.conf, node/local_internal_options.conf      of the node that wrote the backup; never restored
+    node/ossec.conf, node/local_internal_options.conf, node/api.yaml   of the node that wrote the backup; never restored
     node/pushed.conf        the configuration that was pushed to all nodes
     history.json            pushed versions, changes and masters; never restored
 
@@ -40,9 +41,9 @@ MAX_ARCHIVE_BYTES = 512 << 20
 """Size of all parts, unpacked. A restore holds them in memory. Half refuses clusters whose group files contain
 installers; twice lets a small hostile file use a gigabyte."""
 
-KEYS, GROUPS, HISTORY = "etc/client.keys", "groups.json", "history.json"
+KEYS, GROUPS, HISTORY, USERS = "etc/client.keys", "groups.json", "history.json", "users.json"
 PUSHED = "node/pushed.conf"
-NOT_RESTORED = ("node/ossec.conf", "node/local_internal_options.conf", PUSHED)
+NOT_RESTORED = ("node/ossec.conf", "node/local_internal_options.conf", "node/api.yaml", PUSHED)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -140,7 +141,7 @@ def _members(path: Path, tar: tarfile.TarFile) -> dict[str, bytes]:
 
 def _max_bytes(name: str) -> int | None:
     """Return the maximum size of a part; None for a name that no backup contains."""
-    if name in (KEYS, GROUPS, HISTORY, LIST):
+    if name in (KEYS, GROUPS, HISTORY, USERS, LIST):
         return MAX_KEYS_BYTES
     return MAX_FILE_BYTES if name in NOT_RESTORED or kind_of(name) is not None else None
 

@@ -23,16 +23,16 @@ def save_hosts(root: Path, backup: Path) -> Path | None:
     return path
 
 
-def restore_hosts(root: Path, backup: Path, has_own_data: bool, *, is_tried: bool) -> str:
+def restore_hosts(root: Path, backup: Path, refusal: str, *, is_tried: bool) -> str:
     """Hand the host states to the node, and return a line for the operator; empty without any. Raises `StoreError`.
 
-    A cluster with its own data is left alone, because the same ids may mean other agents there.
+    `refusal` says why the cluster is left alone: the same ids may mean other agents there.
     """
     path, target = Path(f"{backup}.hosts"), store_path(root).with_name(RESTORED)
     if not path.exists():
         return ""
-    if has_own_data:
-        return f"{path} is not restored, because this cluster has host states of its own or differs from the backup"
+    if refusal:
+        return f"{path} is not restored, because {refusal}"
     if is_tried:
         return f"The host states in {path} would be restored"
     try:

@@ -1,22 +1,26 @@
-"""`garrison backup FILE`: saves agents, groups and all shared files in FILE, and the host states in FILE.hosts."""
+"""`garrison backup FILE`: saves the stores of `cluster.recovery.stores` in FILE, and the host states in FILE.hosts."""
 
 from __future__ import annotations
 
 import argparse
 import json
 import sys
+from collections.abc import Callable
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from garrison.cli.backup.archive_store import GROUPS, HISTORY, KEYS, write_archive
+from garrison.cli.backup.archive_store import GROUPS, HISTORY, KEYS, PUSHED, USERS, write_archive
 from garrison.cli.backup.hosts_store import save_hosts
 from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home
 from garrison.cluster.questions.configuration import ListConfigVersions
 from garrison.cluster.questions.failover import ListTerms
-from garrison.cluster.questions.recovery import ExportRegistry, RegistryExport
+from garrison.cluster.questions.recovery import ExportRegistry, ExportUsers, RegistryExport
 from garrison.cluster.questions.status import ListChanges
+from garrison.cluster.recovery import stores
 from garrison.config.home import Home
 from garrison.ground.errors import Refused, StoreError
+from garrison.ground.log import printable
 from garrison.ground.questions import Question, plain
 from garrison.shared.local_store import LocalStore
 
@@ -32,7 +36,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "file",
         metavar="FILE",
-        help="the file to write; keep it secret, because it contains every agent's key",
+        help="the file to write; keep it secret, because it contains every agent's key and the hashes of passwords",
     )
     parser.add_argument("--force", action="store_true", help="overwrite an existing FILE")
     add_home_option(parser)
@@ -46,43 +50,91 @@ def run(options: argparse.Namespace) -> int:
         return 1
     try:
         registry = ask(root, ExportRegistry(), timeout_s=120.0)
-        parts = {**_parts(root, registry), **_history(root)}
-        write_archive(path, registry.cluster, registry.node, parts)
-        hosts = save_hosts(root, path)
+        backup = _Backup(Home(root), path, registry)
+        for store in stores.STORES:
+            if store.is_saved:
+                SAVERS[store](backup)
+        write_archive(path, registry.cluster, registry.node, backup.parts)
     except (StoreError, Refused, NotRunning) as error:
         print(f"ERROR: {error}", file=sys.stderr)
         return 1
-    agents = sum(" !" not in line for line in registry.client_keys.splitlines())
-    files = sum(name.startswith("etc/") for name in parts) - 1
-    print(f"{path}: {agents} agents, {files} shared files of cluster '{registry.cluster}'")
-    if hosts:
-        print(f"{hosts}: the states of all hosts, with their history")
+    print(f"{path}: {', '.join(backup.contents)} of cluster '{registry.cluster}'")
+    if backup.hosts:
+        print(f"{backup.hosts}: the states of all hosts, with their history")
+    for store in stores.not_saved():
+        print(f"Not in the backup: {store.name} ({store.remedy})")
     return 0
 
 
-def _history(root: Path) -> dict[str, bytes]:
-    """Return the history; empty after an error, because agents and files matter more."""
+@dataclass(slots=True)
+class _Backup:
+    """A backup that is being made: its `parts` by name, and its `contents` in words."""
+
+    home: Home
+    path: Path
+    registry: RegistryExport
+    parts: dict[str, bytes] = field(default_factory=dict)
+    contents: list[str] = field(default_factory=list)
+    hosts: Path | None = None
+
+
+def _save_agents(backup: _Backup) -> None:
+    keys = backup.registry.client_keys
+    backup.parts |= {KEYS: keys.encode(), GROUPS: json.dumps(backup.registry.groups, indent=1).encode()}
+    backup.contents.append(f"{sum(' !' not in line for line in keys.splitlines())} agents")
+
+
+def _save_files(backup: _Backup) -> None:
+    disk = LocalStore(backup.home.root)
+    paths = sorted(disk.tree())
+    backup.parts |= {path: disk.read(path) for path in paths}
+    backup.contents.append(f"{len(paths)} shared files")
+    for path, reason in disk.left_out.items():
+        print(f"WARNING: the backup lacks {printable(path)}: {reason}", file=sys.stderr)
+
+
+def _save_users(backup: _Backup) -> None:
     try:
-        history = {name: ask(root, question) for name, question in _HISTORY.items()}
+        document = ask(backup.home.root, ExportUsers()).document
+    except Refused as error:
+        print(f"WARNING: the backup has no users and roles: {error}", file=sys.stderr)
+        return
+    if document:
+        backup.parts[USERS] = document.encode()
+        backup.contents.append(f"{len(json.loads(document)['users'])} users with their roles")
+
+
+def _save_pushed(backup: _Backup) -> None:
+    if backup.home.pushed_conf.is_file():
+        backup.parts[PUSHED] = backup.home.pushed_conf.read_bytes()
+
+
+def _save_hosts(backup: _Backup) -> None:
+    backup.hosts = save_hosts(backup.home.root, backup.path)
+
+
+def _save_settings(backup: _Backup) -> None:
+    for path in (backup.home.root / name for name in stores.SETTINGS.paths):
+        if path.is_file():
+            backup.parts[f"node/{path.name}"] = path.read_bytes()
+
+
+def _save_journal(backup: _Backup) -> None:
+    """An error is only a warning, because agents and files matter more."""
+    try:
+        history = {name: ask(backup.home.root, question) for name, question in _HISTORY.items()}
     except (Refused, NotRunning) as error:
         print(f"WARNING: the backup has no history: {error}", file=sys.stderr)
-        return {}
-    return {HISTORY: json.dumps(plain(history), indent=1).encode()}
+    else:
+        backup.parts[HISTORY] = json.dumps(plain(history), indent=1).encode()
 
 
-def _parts(root: Path, registry: RegistryExport) -> dict[str, bytes]:
-    """Return the agents from the engine, and the shared files from this node's disk."""
-    home, disk = Home(root), LocalStore(root)
-    parts = {
-        KEYS: registry.client_keys.encode(),
-        GROUPS: json.dumps(registry.groups, indent=1).encode(),
-    }
-    parts |= {path: disk.read(path) for path in sorted(disk.tree())}
-    for name, source in (
-        ("ossec.conf", home.conf),
-        ("local_internal_options.conf", home.local_internal_options),
-        ("pushed.conf", home.pushed_conf),
-    ):
-        if source.is_file():
-            parts[f"node/{name}"] = source.read_bytes()
-    return parts
+SAVERS: dict[stores.DataStore, Callable[[_Backup], None]] = {
+    stores.AGENTS: _save_agents,
+    stores.FILES: _save_files,
+    stores.USERS: _save_users,
+    stores.PUSHED: _save_pushed,
+    stores.HOSTS: _save_hosts,
+    stores.SETTINGS: _save_settings,
+    stores.JOURNAL: _save_journal,
+}

@@ -17,12 +17,14 @@ from garrison.cluster.questions.nodes import ShowRole
 from garrison.cluster.questions.recovery import ImportAgents
 from garrison.config.home import Home
 from garrison.config.load import load_manager
+from garrison.enrollment.password_store import is_made_password
 from garrison.ground.errors import Fault, Refused, StoreError
 from garrison.ground.files import write_atomic
 from garrison.registry.importing import plan_import
 from garrison.registry.takeover_store import Takeover, drop_takeover, stage_takeover
+from garrison.shared.group_store import AR_CONF
 from garrison.shared.manifest import is_feed_part, kind_of
-from garrison.shared.merge import is_group_name
+from garrison.shared.merge import AGENT_CONF_TEMPLATE, is_group_name
 from garrison.vulnerabilities.folder_store import FEED
 
 IMPORT_TIMEOUT_S = 900.0
@@ -48,6 +50,10 @@ class TakeoverReport:
     files: int = 0
     is_later: bool = False
     left: list[str] = field(default_factory=list)
+    agent_faults: int = 0
+    """Agents among `left`."""
+    notes: list[str] = field(default_factory=list)
+    """Further lines for the operator, which name no failure."""
 
 
 def take_over(
@@ -55,15 +61,27 @@ def take_over(
 ) -> TakeoverReport:
     """Import the files, then the agents with their groups. Only on the master's host. `is_tried` changes nothing."""
     done = TakeoverReport()
+    require_master(root)
+    take_files(root, takeover, files, done, is_tried=is_tried)
+    take_agents(root, takeover, done, is_tried=is_tried)
+    return done
+
+
+def require_master(root: Path) -> None:
+    """Raise `Refused` unless the node of `root` is the master, or a candidate that never ran."""
     if is_running(root):
         role = ask(root, ShowRole())
         if role.type != "master":
             raise Refused(f"Run this on the master's host: {role.master_address}", 3013)
+
+
+def take_files(
+    root: Path, takeover: Takeover, files: Mapping[str, bytes], done: TakeoverReport, *, is_tried: bool
+) -> None:
+    """Write the missing shared files, and the folders of the agents' groups."""
     place_files(root, files, done, is_tried=is_tried)
     if not is_tried:
         _make_groups(root, takeover)
-    take_agents(root, takeover, done, is_tried=is_tried)
-    return done
 
 
 def is_running(root: Path) -> bool:
@@ -89,30 +107,39 @@ def is_running(root: Path) -> bool:
 def place_files(root: Path, files: Mapping[str, bytes], done: TakeoverReport, *, is_tried: bool) -> None:
     """Write the missing shared files; existing files with other content are kept and reported.
 
-    A present vulnerability feed stays and is no conflict, because a node may fetch one as soon as it starts.
+    A present vulnerability feed stays and is no conflict, because a node may fetch one as soon as it starts. The
+    master writes `ar.conf` from its configuration.
     """
     has_feed = (root / FEED).exists()
     for path, content in sorted(files.items()):
         assert kind_of(path) is not None
-        if has_feed and (path == FEED or is_feed_part(path)):
+        if path == AR_CONF or (has_feed and (path == FEED or is_feed_part(path))):
             continue
         target = root / path
         if target.is_symlink() or (target.exists() and not target.is_file()):
             done.left.append(f"{path}: another kind of file has this name here")
-        elif not target.exists() or _is_replaceable(path, target.read_bytes()):
+        elif target.exists() and target.read_bytes() == content:
+            continue
+        elif not target.exists() or _is_made_by_init(root, path):
             done.files += 1
+            if path == PASSWORD and target.exists():
+                word = "would replace" if is_tried else "replaces"
+                done.notes.append(
+                    f"The imported enrollment password {word} the random one of this new cluster"
+                )
             if not is_tried:
                 target.parent.mkdir(parents=True, exist_ok=True)
                 write_atomic(target, content, 0o640 if path == PASSWORD else 0o660)
-        elif target.read_bytes() != content:
+        else:
             done.left.append(f"{path}: a different file exists here; remove it to import this one")
 
 
-def _is_replaceable(path: str, content: bytes) -> bool:
-    """Return True for the empty group configuration of a new home folder."""
-    return path.startswith("etc/shared/default/") and b"<" not in content.replace(
-        b"<agent_config>", b""
-    ).replace(b"</agent_config>", b"").replace(b"<!--", b"").replace(b"-->", b"")
+def _is_made_by_init(root: Path, path: str) -> bool:
+    """Return True for the untouched group configuration, and for the random password of a cluster without agents."""
+    content, keys = (root / path).read_bytes(), Home(root).client_keys
+    if path == PASSWORD:
+        return is_made_password(content) and not (keys.exists() and keys.stat().st_size)
+    return path == "etc/shared/default/agent.conf" and content == AGENT_CONF_TEMPLATE
 
 
 def _groups_of(takeover: Takeover) -> set[str]:
@@ -144,6 +171,7 @@ def take_agents(root: Path, takeover: Takeover, done: TakeoverReport, *, is_trie
         plan = plan_import(takeover.keys, {}, time.time(), groups=takeover.groups)
         done.agents, done.is_later = len(plan.live), True
         done.left += _summary_lines(plan.faults, len(plan.faults))
+        done.agent_faults = len(plan.faults)
         if not is_tried:
             stage_takeover(home, takeover)
         return
@@ -156,6 +184,7 @@ def take_agents(root: Path, takeover: Takeover, done: TakeoverReport, *, is_trie
         drop_takeover(home)
         raise
     done.agents, done.present, done.groups = report.added, report.present, report.regrouped
+    done.agent_faults = report.fault_count
     done.left += _summary_lines(report.faults, report.fault_count)
 
 

@@ -7,7 +7,8 @@ import sys
 
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cluster.questions.recovery import RecoverCluster, RecoveryOutcome
-from garrison.cluster.recovery.plan import Snapshot
+from garrison.cluster.recovery.plan import Snapshot, is_alarmed
+from garrison.cluster.recovery.stores import not_recovered
 
 RECOVERY_TIMEOUT_S = 900.0
 """Time for the master to write all agents and files again. Half may give up on a cluster with many agents; twice makes
@@ -18,7 +19,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options of `garrison cluster recover`."""
     parser.description = (
         "Restore agents and shared files after the cluster engine lost its data. Every node keeps its own copy; this "
-        "command uses the best one. It restores agents with ids, keys and groups; group files, rules, decoders, lists, "
+        "command uses the newest one. It restores agents with ids, keys and groups; group files, rules, decoders, lists, "
         "the enrollment password, the pushed configuration, and the users of the API. Afterwards all nodes are the "
         "same. It can be repeated."
     )
@@ -41,7 +42,7 @@ def run(options: argparse.Namespace) -> int:
     )
     for name in answer.silent:
         print(f"WARNING: {name} does not answer: its copy is ignored", file=sys.stderr)
-    if not (answer.agents_from or answer.files_from or answer.users_from or answer.pushed):
+    if not any(map(is_alarmed, answer.snapshots)):
         names = ", ".join(each.node for each in answer.snapshots)
         print(f"Nothing is missing: the cluster engine has all agents and files of these nodes: {names}")
         print(
@@ -54,6 +55,8 @@ def run(options: argparse.Namespace) -> int:
         print(f"{'Would delete' if options.dry_run else 'Deleted'} all that the cluster engine does not have")
     else:
         _print_restored(answer, "would be restored" if options.dry_run else "restored")
+    for store in not_recovered():
+        print(f"Not recovered if the engine lost them: the {store.name}; {store.remedy}")
     for name in answer.late:
         print(f"WARNING: {name} has not applied it yet: see garrison cluster status", file=sys.stderr)
     return 1 if answer.late else 0
@@ -71,6 +74,8 @@ def _print_restored(answer: RecoveryOutcome, word: str) -> None:
             f"{agents.restored} agents {word} from {answer.agents_from}, {agents.present} were registered "
             "already"
         )
+        if agents.removed:
+            print(f"the removal of {agents.removed} agents {word} from {answer.agents_from}")
         for line in agents.left:
             print(f"not restored: {line}", file=sys.stderr)
         if agents.left_count > len(agents.left):

@@ -34,12 +34,12 @@ from garrison.ground import version
 from garrison.ground.errors import ConfigError, Fault, Refused, StoreError
 from garrison.ground.files import write_atomic
 from garrison.ruleset import FORMER_NAMES
+from garrison.shared.merge import AGENT_CONF_TEMPLATE
 from garrison.wire.response_order import encode_table
 
 MAX_SECRET_LINE = 2048
 """Characters. Halved, a long password is cut; doubled, more of a wrong file is read before it is refused."""
 
-AGENT_CONF = "<agent_config>\n\n  <!-- Shared agent configuration here -->\n\n</agent_config>\n"
 
 API_YAML = """\
 # The HTTP API of this node. Without this file the node has no API. All keys: docs/api.md
@@ -379,7 +379,7 @@ def _write(home: Home, text: str, arguments: argparse.Namespace) -> None:
     is_node = arguments.kind == "manager"
     _lay_out(home, NODE_FOLDERS if is_node else AGENT_FOLDERS, NODE_TOOLS if is_node else AGENT_TOOLS)
     if is_node:
-        _write_new(home.shared / "default/agent.conf", AGENT_CONF, 0o660)
+        _write_new(home.shared / "default/agent.conf", AGENT_CONF_TEMPLATE.decode(), 0o660)
         _write_new(home.ar_conf, encode_table(), 0o660)
         _copy_ruleset(home)
         if arguments.api_port != "off":

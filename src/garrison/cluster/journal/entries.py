@@ -32,7 +32,14 @@ from garrison.cluster.questions.groups import (
     UnassignGroup,
 )
 from garrison.cluster.questions.members import ChangeMembers, DismissNode
-from garrison.cluster.questions.recovery import ImportAgents, ImportOutcome, RecoverCluster, RecoveryOutcome
+from garrison.cluster.questions.recovery import (
+    ImportAgents,
+    ImportedUsers,
+    ImportOutcome,
+    ImportUsers,
+    RecoverCluster,
+    RecoveryOutcome,
+)
 from garrison.ground.log import printable
 from garrison.ground.questions import A, Question
 from garrison.vulnerabilities.questions import DecisionChange, FeedImport
@@ -78,8 +85,12 @@ def _cluster_entry(asked: object, answer: object) -> tuple[Kind, str] | None:
         case ChangeMembers(), MemberPlan(before=before, after=after) if before != after:
             return "members changed", _joined(["now", *map(_shown, after)])
         case RecoverCluster(is_tried=False, accept_loss=is_accepted), RecoveryOutcome() as done:
-            if used := dict.fromkeys(_shown(name) for name in (done.agents_from, done.files_from) if name):
+            if used := dict.fromkeys(
+                _shown(name) for name in (done.agents_from, done.files_from, done.users_from) if name
+            ):
                 return "cluster recovered", "the loss accepted" if is_accepted else f"from {', '.join(used)}"
+        case ImportUsers(is_tried=False), ImportedUsers(users=count) if count:
+            return "cluster recovered", f"{count} users from a backup"
         case DrainNode(node, force), DrainOutcome(was_drained=False):
             return "node drained", _shown(node) + (" by force" if force else "")
         case UndrainNode(node), UndrainOutcome(was_drained=True):

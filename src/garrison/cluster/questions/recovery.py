@@ -46,6 +46,36 @@ class ImportAgents(Question[ImportOutcome], frozen=True):
     is_tried: bool = False
 
 
+class UsersExport(Struct, frozen=True):
+    """The API's users, roles, policies and rules as one JSON text; empty when the cluster has none."""
+
+    document: str
+
+
+@row("export_users", Via.SOCKET)
+class ExportUsers(Question[UsersExport], frozen=True):
+    """Return the API's users, without the key of the tokens."""
+
+
+class ImportedUsers(Struct, frozen=True):
+    """The numbers of imported users and roles; both are 0 when nothing was imported."""
+
+    users: int = 0
+    roles: int = 0
+    kept: Sequence[str] = ()
+    """Built-in users that were changed in this cluster, and that stay as they are."""
+    differences: Sequence[str] = ()
+    """The cluster has users of its own, and these items differ."""
+
+
+@row("import_users", Via.SOCKET)
+class ImportUsers(SignedQuestion[ImportedUsers], frozen=True):
+    """Import the users in `queue/restored-users.json`. `is_replacing` also replaces users that the cluster has."""
+
+    is_tried: bool = False
+    is_replacing: bool = False
+
+
 class RestoredAgents(Struct, frozen=True):
     """The numbers of agents. `left` describes the first of `left_count` agents that were not restored."""
 
@@ -53,6 +83,8 @@ class RestoredAgents(Struct, frozen=True):
     present: int
     left: Sequence[str]
     left_count: int
+    removed: int = 0
+    """Agents that an older copy had brought back."""
 
 
 class RestoredFiles(Struct, frozen=True):

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Protocol
 
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.questions.recovery import (
     AcceptRemovals,
+    ExportUsers,
     GiveUpUsers,
+    ImportedUsers,
+    ImportUsers,
     RecoverCluster,
     RecoveryOutcome,
     RestoreAgents,
@@ -20,21 +23,22 @@ from garrison.cluster.questions.recovery import (
     RestoreUsers,
     ShowOwnPushed,
     ShowOwnSnapshot,
+    UsersExport,
 )
 from garrison.cluster.recovery.plan import (
     PushedCopy,
     Snapshot,
     is_alarmed,
+    lost_copies,
     restored_version,
-    source_of_agents,
-    source_of_files,
-    source_of_users,
+    source_of,
 )
+from garrison.cluster.recovery.stores import AGENTS, FILES, PUSHED, STORES, USERS, DataStore
 from garrison.cluster.settings.serve import PushedConfig
 from garrison.cluster.settings.versions import BUCKET, encode_version
 from garrison.fabric.dispatcher import Gathered, handler
 from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
-from garrison.fabric.table_id import renew_table
+from garrison.fabric.table_id import TableCopy, renew_table
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import FabricError, GarrisonError, KeyTaken, Refused, StoreError
@@ -58,11 +62,32 @@ longer."""
 class Users(Protocol):
     """The API's users on this node."""
 
+    copy: TableCopy
+
     def alarm(self) -> str: ...
 
     async def restore(self) -> None: ...
 
     async def give_up(self) -> None: ...
+
+    def export(self) -> bytes: ...
+
+    async def import_saved(self, *, is_tried: bool, is_replacing: bool) -> ImportedUsers: ...
+
+
+@dataclass(slots=True)
+class _Recovery:
+    """One run of the command, and its results so far."""
+
+    asked: RecoverCluster
+    snapshots: list[Snapshot]
+    agents: RestoredAgents | None = None
+    files: RestoredFiles | None = None
+
+    def source(self, store: DataStore) -> str:
+        """Return the name of the node that restores the store; empty when none does."""
+        snapshot = source_of(store, self.snapshots)
+        return snapshot.node if snapshot is not None else ""
 
 
 class RecoveryCommands:
@@ -88,47 +113,62 @@ class RecoveryCommands:
         self._restricted_nodes = restricted_nodes
         self._entropy = entropy
         self._may_write = may_write
+        self.steps: dict[DataStore, Callable[[_Recovery], Awaitable[None]]] = {
+            AGENTS: self._recover_agents,
+            FILES: self._recover_files,
+            USERS: self._recover_users,
+            PUSHED: self._recover_pushed,
+        }
 
     @handler
     async def _recover(self, asked: RecoverCluster) -> RecoveryOutcome:
-        is_tried, is_accepted = asked.is_tried, asked.accept_loss
         if not self._may_write:
             raise Refused("This node has an issued identity: ask a node that holds the key", 4000)
-        found, silent = await self._snapshots()
-        snapshots = list(found.values())
-        agents_from = source_of_agents(snapshots)
-        files_from = source_of_files(snapshots, agents_from)
-        users_from = source_of_users(snapshots, agents_from)
-        agents = files = None
-        if not is_accepted:
-            if agents_from is not None:
-                agents = await self._ask(agents_from.node, RestoreAgents(is_tried))
-            if files_from is not None:
-                files = await self._ask(files_from.node, RestoreFiles(is_tried))
-        elif not is_tried:
-            for each in snapshots:
-                if each.files_alarm:
-                    await self._ask(each.node, AcceptRemovals())
-        if not is_tried:
-            who = f"{asked.asked_by}@{self._deps.link.node_name}"
-            if users_from is not None and not is_accepted:
-                await self._ask(users_from.node, RestoreUsers())
-            for each in snapshots:
-                if each.users_alarm and (is_accepted or each != users_from):
-                    await self._ask(each.node, GiveUpUsers())
-            await self._restore_pushed([each.node for each in snapshots if each.pushed], who, is_accepted)
-            await self._renew(snapshots)
+        answers, silent = await self._snapshots()
+        recovery = _Recovery(asked, list(answers.values()))
+        for store in STORES:
+            if store.is_recovered:
+                await self.steps[store](recovery)
+        if not asked.is_tried:  # last, because the nodes give up their copies now
+            for store, key in ((AGENTS, TABLE_KEY), (FILES, COMPLETE)):
+                if lost := lost_copies(store, recovery.snapshots):
+                    await renew_table(
+                        await self._deps.link.bucket(store.buckets[0]), key, lost, self._entropy
+                    )
         return RecoveryOutcome(
-            snapshots=snapshots,
+            snapshots=recovery.snapshots,
             silent=sorted(silent),
-            agents_from=agents_from.node if agents_from is not None else "",
-            files_from=files_from.node if files_from is not None else "",
-            users_from=users_from.node if users_from is not None else "",
-            agents=agents,
-            files=files,
-            pushed=max((each.pushed for each in snapshots), default=0),
-            late=[] if is_tried else await self._wait(),
+            agents_from=recovery.source(AGENTS),
+            files_from=recovery.source(FILES),
+            users_from=recovery.source(USERS),
+            agents=recovery.agents,
+            files=recovery.files,
+            pushed=max((snapshot.pushed for snapshot in recovery.snapshots), default=0),
+            late=[] if asked.is_tried else await self._wait(),
         )
+
+    async def _recover_agents(self, recovery: _Recovery) -> None:
+        if (node := recovery.source(AGENTS)) and not recovery.asked.accept_loss:
+            recovery.agents = await self._ask(node, RestoreAgents(recovery.asked.is_tried))
+
+    async def _recover_files(self, recovery: _Recovery) -> None:
+        if not recovery.asked.accept_loss:
+            if node := recovery.source(FILES):
+                recovery.files = await self._ask(node, RestoreFiles(recovery.asked.is_tried))
+        elif not recovery.asked.is_tried:
+            for snapshot in recovery.snapshots:
+                if snapshot.files_alarm:
+                    await self._ask(snapshot.node, AcceptRemovals())
+
+    async def _recover_users(self, recovery: _Recovery) -> None:
+        if recovery.asked.is_tried:
+            return
+        source = "" if recovery.asked.accept_loss else recovery.source(USERS)
+        if source:
+            await self._ask(source, RestoreUsers())
+        for snapshot in recovery.snapshots:
+            if snapshot.users_alarm and snapshot.node != source:
+                await self._ask(snapshot.node, GiveUpUsers())
 
     async def _wait(self) -> list[str]:
         """Return the nodes that have not loaded the engine's data in time. Usually it takes two seconds."""
@@ -140,26 +180,26 @@ class RecoveryCommands:
                 return late
             await self._clock.sleep(CHECK_EVERY_S)
 
-    async def _restore_pushed(self, nodes: list[str], who: str, is_accepted: bool) -> None:
-        """Restore the pushed configuration of `nodes` in the engine; with `is_accepted`, store an empty version."""
-        if not nodes:
+    async def _recover_pushed(self, recovery: _Recovery) -> None:
+        """Restore the newest pushed configuration. An accepted loss gives the engine's version a higher number."""
+        nodes = [snapshot.node for snapshot in recovery.snapshots if snapshot.pushed]
+        if not nodes or recovery.asked.is_tried:
             return
         copies = [await self._ask(node, ShowOwnPushed()) for node in nodes]
+        who = f"{recovery.asked.asked_by}@{self._deps.link.node_name}"
         version = restored_version(copies, who, self._clock.now().timestamp())
-        if is_accepted:
+        if recovery.asked.accept_loss:
+            kept = self._pushed.newest()
             version = replace(
-                version, number=version.number + 1, text="", nodes={}, message="the loss accepted"
+                version,
+                number=version.number + 1,
+                text=kept.text,
+                nodes=kept.nodes,
+                message="the loss accepted",
             )
         bucket = await self._deps.link.bucket(BUCKET)
         with suppress(KeyTaken):  # the command was given twice
             await bucket.create(f"{version.number:06d}", encode_version(version))
-
-    async def _renew(self, snapshots: list[Snapshot]) -> None:
-        lost_agents = {each.agents_table for each in snapshots if each.agents_alarm}
-        lost_files = {each.files_table for each in snapshots if each.files_alarm}
-        for lost, bucket, key in ((lost_agents, "agents", TABLE_KEY), (lost_files, "manifest", COMPLETE)):
-            if lost:
-                await renew_table(await self._deps.link.bucket(bucket), key, lost, self._entropy)
 
     async def _snapshots(self) -> Gathered[Snapshot]:
         """Return the snapshots of the live nodes.
@@ -178,15 +218,22 @@ class RecoveryCommands:
     @handler
     async def _own_snapshot(self, asked: ShowOwnSnapshot) -> Snapshot:
         registry, shared = self._deps.registry, self._deps.shared
-        table, position = registry.snapshot_id()
-        users = self._users()
+        agents, users = registry.sync.copy(), self._users()
+        copies = {
+            AGENTS: agents,
+            FILES: shared.planner.copy,
+            USERS: users.copy if users is not None else None,
+        }
+        former = {AGENTS: registry.sync.former, FILES: shared.planner.former}
         return Snapshot(
             node=self._deps.link.node_name,
             agents=registry.count(),
             files=len(await shared.on_disk()),
-            agents_table=table,
-            files_table=shared.snapshot_id(),
-            position=position,
+            agents_table=agents.table.id,
+            files_table=shared.planner.copy.table.id,
+            position=agents.position,
+            copies={store.name: copy for store, copy in copies.items() if copy is not None},
+            former={store.name: copy for store, copy in former.items() if copy is not None},
             pushed=self._pushed.state().number if self._pushed.is_lost() else 0,
             agents_alarm=registry.alarm(),
             files_alarm=shared.alarm(),
@@ -201,12 +248,15 @@ class RecoveryCommands:
     async def _restore_agents(self, asked: RestoreAgents) -> RestoredAgents:
         try:
             bucket, records = await self._deps.link.bucket("agents"), self._deps.registry.records()
-            plan = await (plan_from if asked.is_tried else write_back)(bucket, records)
+            plan = await (plan_from if asked.is_tried else write_back)(
+                bucket, records, self._deps.registry.sync.copy()
+            )
         except FabricError as error:
             raise self._failed(error) from error
         return RestoredAgents(
             restored=sum(not agent.removed for agent in plan.add),
             present=plan.present,
+            removed=sum(not agent.removed for agent in plan.outdated),
             left=list(plan.left[:MAX_LEFT]),
             left_count=len(plan.left),
         )
@@ -225,6 +275,25 @@ class RecoveryCommands:
     @handler
     async def _give_up_users(self, asked: GiveUpUsers) -> Acknowledged:
         return await self._with_users(lambda users: users.give_up())
+
+    @handler
+    async def _export_users(self, asked: ExportUsers) -> UsersExport:
+        """A node without the API has no copy, so it reads the engine."""
+        if (users := self._users()) is not None and (document := users.export()):
+            return UsersExport(document.decode())
+        if not self._may_write:
+            raise Refused("This node has an issued identity: ask a node that holds the key", 4000)
+        entry = await (await self._deps.link.bucket(USERS.buckets[0])).get("document")
+        return UsersExport(entry.value.decode() if entry is not None else "")
+
+    @handler
+    async def _import_users(self, asked: ImportUsers) -> ImportedUsers:
+        if (users := self._users()) is None:
+            raise Refused("This node has no API", 1000)
+        try:
+            return await users.import_saved(is_tried=asked.is_tried, is_replacing=asked.is_replacing)
+        except (FabricError, StoreError) as error:
+            raise self._failed(error) from error
 
     async def _with_users(self, work: Callable[[Users], Awaitable[None]]) -> Acknowledged:
         try:

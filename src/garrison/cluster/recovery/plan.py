@@ -1,18 +1,20 @@
 """Chooses the snapshots that restore a cluster whose engine lost its data. Pure.
 
-Each live node reports its snapshots. Among snapshots of the same table, the newest is the best one. Among several
-tables, the one with the most agents counts.
+Each live node reports its snapshots. Each store comes from the node with its newest copy. Among copies of unrelated
+tables, the table of the node with the most agents counts.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Annotated
 
 from msgspec import Meta
 
+from garrison.cluster.recovery.stores import AGENTS, FILES, USERS, DataStore
 from garrison.cluster.settings.versions import ConfigVersion, PushedText
+from garrison.fabric.table_id import TableCopy, TableId
 from garrison.ground.questions import Count
 
 MAX_TEXT = 400
@@ -20,6 +22,7 @@ MAX_TEXT = 400
 more."""
 
 _Text = Annotated[str, Meta(max_length=MAX_TEXT)]
+_Copies = Annotated[Mapping[_Text, TableCopy], Meta(max_length=100)]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,6 +45,22 @@ class Snapshot:
     files_alarm: _Text = ""
     users_alarm: _Text = ""
     """Why the engine does not update the API's users."""
+    copies: _Copies = field(default_factory=dict)
+    """The origin of each copy, by the name of its store. A node of 0.3.0 sends none."""
+    former: _Copies = field(default_factory=dict)
+    """Copies of lost tables that had nothing to restore. Older copies of them have only data that was deleted."""
+
+    def alarm_of(self, store: DataStore) -> str:
+        """Return why the engine does not update this node's copy of the store."""
+        return {AGENTS: self.agents_alarm, FILES: self.files_alarm, USERS: self.users_alarm}[store]
+
+    def copy_of(self, store: DataStore) -> TableCopy:
+        """Return the origin of this node's copy of the store."""
+        of_0_3_0 = {
+            AGENTS: TableCopy(TableId(id=self.agents_table), self.position),
+            FILES: TableCopy(TableId(id=self.files_table)),
+        }
+        return self.copies.get(store.name) or of_0_3_0.get(store, TableCopy())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,37 +78,33 @@ def is_alarmed(snapshot: Snapshot) -> bool:
     return bool(snapshot.agents_alarm or snapshot.files_alarm or snapshot.users_alarm or snapshot.pushed)
 
 
-def source_of_agents(snapshots: Iterable[Snapshot]) -> Snapshot | None:
-    """Return the best snapshot of the lost agents; None when no agents were lost."""
-    kept = [each for each in snapshots if each.agents_alarm]
+def source_of(store: DataStore, snapshots: Sequence[Snapshot]) -> Snapshot | None:
+    """Return the node with the newest copy of a lost store; None when there is nothing to restore."""
+    kept = [snapshot for snapshot in snapshots if snapshot.alarm_of(store)]
+    rivals = lost_copies(store, snapshots)
     largest: dict[str, int] = {}
-    for each in kept:
-        largest[each.agents_table] = max(each.agents, largest.get(each.agents_table, 0))
-    return max(
-        kept,
-        key=lambda each: (
-            largest[each.agents_table],
-            each.agents_table,
-            each.position,
-            each.agents,
-            each.node,
-        ),
-        default=None,
-    )
+    for snapshot in kept:
+        table = snapshot.copy_of(store).table.id
+        largest[table] = max(snapshot.agents, largest.get(table, 0))
+
+    def rank(snapshot: Snapshot) -> tuple[int, str, int, int, str]:
+        """Copies of 0.3.0 have no position, so the position of the node's agents decides among them."""
+        table = snapshot.copy_of(store).table.id
+        return largest[table], table, snapshot.position, snapshot.files, snapshot.node
+
+    newest = [
+        snapshot
+        for snapshot in kept
+        if not any(rival.is_newer_than(snapshot.copy_of(store)) for rival in rivals)
+    ]
+    return max(newest, key=rank, default=None)
 
 
-def source_of_files(snapshots: Iterable[Snapshot], agents_from: Snapshot | None) -> Snapshot | None:
-    """Return the best snapshot of the lost files, from the same node if possible; None when no files were lost."""
-    kept = [each for each in snapshots if each.files_alarm]
-    if agents_from in kept:
-        return agents_from
-    return max(kept, key=lambda each: (each.files, each.node), default=None)
-
-
-def source_of_users(snapshots: Iterable[Snapshot], agents_from: Snapshot | None) -> Snapshot | None:
-    """Return a node with the lost users of the API, the same node if possible; None when no users were lost."""
-    kept = [each for each in snapshots if each.users_alarm]
-    return agents_from if agents_from in kept else max(kept, key=lambda each: each.node, default=None)
+def lost_copies(store: DataStore, snapshots: Sequence[Snapshot]) -> list[TableCopy]:
+    """Return the origins of all copies of the store that come from a lost table; empty without any alarm."""
+    kept = [snapshot.copy_of(store) for snapshot in snapshots if snapshot.alarm_of(store)]
+    former = [snapshot.former[store.name] for snapshot in snapshots if store.name in snapshot.former]
+    return kept + former if kept else []
 
 
 def restored_version(copies: Iterable[PushedCopy], who: str, at: float) -> ConfigVersion:

@@ -3,7 +3,7 @@
     bucket `pushed` ──newest──▶ valid with this node's own file?  yes ▶ etc/pushed/..., reload     no ▶ refused, no change
 
 The files on the disk are a copy, with which the node starts while the engine is away. Edits of them are reverted. When
-the engine returns without any version, it has lost them, and the files stay.
+the engine returns without this node's version or a later one, it has lost them, and the files stay.
 """
 
 from __future__ import annotations
@@ -69,9 +69,8 @@ class PushedConfig:
         return UsedVersion(number=self._used, refused=lost if self.is_lost() else self._refused)
 
     def is_lost(self) -> bool:
-        """Return True when this node has a version and the engine has none. The engine never removes all versions on
-        purpose."""
-        return self._is_known and not self._versions and self._number > 0
+        """Return True when this node has a newer version than the engine, which never removes its newest on purpose."""
+        return self._is_known and self.newest().number < self._number
 
     async def copy(self) -> PushedCopy:
         """Return the version on this node's disk."""

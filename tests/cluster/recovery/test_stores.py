@@ -1,0 +1,59 @@
+"""Every bucket and every path that the code names is on the list of stores, and each store has its steps."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from garrison.cli.backup.restore import RESTORERS
+from garrison.cli.backup.save import SAVERS
+from garrison.cluster.recovery.commands import RecoveryCommands
+from garrison.cluster.recovery.stores import STORES
+from garrison.config.home import NODE_FOLDERS
+from garrison.node.command_sets import command_dependencies, make_command_sets
+from garrison.shared.manifest import FILES, FOLDERS
+from tests.support.idle_node import idle_node
+from tests.support.played import played
+
+SOURCE = Path(__file__).resolve().parents[3] / "src/garrison"
+OF_OTHER_HOMES = ("agent/", "bench/", "demo/", "cli/backup/former_manager.py", "cli/backup/leftovers.py")
+TEXTS = [
+    path.read_text()
+    for path in SOURCE.rglob("*.py")
+    if not str(path.relative_to(SOURCE)).startswith(OF_OTHER_HOMES)
+]
+ADD_IT = "add it to src/garrison/cluster/recovery/stores.py"
+
+
+def opened_buckets() -> set[str]:
+    """Return the names in calls of `bucket` and `files`, and the values of the constants for them."""
+    names = set()
+    for text in TEXTS:
+        names |= set(re.findall(r'link\.(?:bucket|files)\(\s*"(\w+)"', text))
+        names |= set(re.findall(r'^\w*BUCKET(?:, \w+)* = "(\w+)"', text, re.MULTILINE))
+    return names
+
+
+def test_the_list_has_exactly_the_buckets_of_the_code() -> None:
+    listed = [bucket for store in STORES for bucket in store.buckets]
+    assert sorted(listed) == sorted(opened_buckets()), ADD_IT
+
+
+def test_every_path_in_a_home_belongs_to_a_store() -> None:
+    paths = {*NODE_FOLDERS, *FILES, *FOLDERS}
+    for text in TEXTS:
+        paths |= set(re.findall(r'_HomePath\("(.+?)"\)', text)) | set(re.findall(r'"(queue/[\w./-]+)"', text))
+        paths |= {f"queue/{name}" for name in re.findall(r'\.queue / "(.+?)"', text)}
+    listed = [path for store in STORES for path in store.paths]
+    assert [path for path in paths - {"queue"} if not any(map(Path(path).is_relative_to, listed))] == [], (
+        ADD_IT
+    )
+
+
+@played
+async def test_each_store_has_the_steps_that_the_list_promises(tmp_path: Path) -> None:
+    node = idle_node(tmp_path)
+    sets = make_command_sets(node, command_dependencies(node))
+    (recovery,) = (commands for commands in sets if isinstance(commands, RecoveryCommands))
+    assert set(SAVERS) == set(RESTORERS) == {store for store in STORES if store.is_saved}
+    assert set(recovery.steps) == {store for store in STORES if store.is_recovered}
