@@ -16,6 +16,7 @@ from pathlib import Path
 from benchmarks.history_data import ADDRESS
 from garrison.analysis.compile import compile_program
 from garrison.analysis.load import load_folder
+from garrison.analysis.memory_table import DEFAULT_BYTES
 from garrison.analysis.run import Analyzer, build_form, decoding_order
 from garrison.analysis.source import Source
 from garrison.ground.garbage import collect_rarely
@@ -60,7 +61,7 @@ def run_job(
         ruleset=ruleset,
         logs=str(logs),
         host_name="manager",
-        memory_size=8192,
+        memory_bytes=DEFAULT_BYTES,
     )
     marks, began = [], time.process_time()
     last, report = HistoryJob(

@@ -13,6 +13,7 @@ from typing import Any
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
+from garrison.analysis.memory_table import DEFAULT_BYTES
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile, Thresholds
 from garrison.ground.errors import Fault, RuleError
@@ -69,11 +70,11 @@ class Lab:
     """An analyzer with `rules`; a log test unless `is_log_test` is False. Only `wait` moves its clock."""
 
     def __init__(
-        self, rules: str, *, is_log_test: bool = True, memory_size: int = 8192, **texts: Any
+        self, rules: str, *, is_log_test: bool = True, memory_bytes: int = DEFAULT_BYTES, **texts: Any
     ) -> None:
         self.program = compile_program(source(rules, **texts))
         self.analyzer = Analyzer(
-            self.program, host_name=b"manager", is_log_test=is_log_test, memory_size=memory_size
+            self.program, host_name=b"manager", is_log_test=is_log_test, memory_bytes=memory_bytes
         )
         self.at = AT
 

@@ -18,7 +18,6 @@ from garrison.analysis.load import load_folder
 from garrison.analysis.rules import conditions
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile
-from garrison.analysis.window import EarlierEvents
 from garrison.ground.errors import RuleError
 from garrison.ruleset import FOLDER
 
@@ -57,13 +56,13 @@ def test_huge_events_end(message: bytes) -> None:
 
 
 def test_memory_of_events_is_bounded() -> None:
-    analyzer = Analyzer(PROGRAM, host_name=b"m", memory_size=2048)
+    analyzer = Analyzer(PROGRAM, host_name=b"m", memory_bytes=1 << 20)
     dice = random.Random(1)
     for number in range(6000):
         address = f"10.{dice.randrange(256)}.{dice.randrange(256)}.{dice.randrange(256)}"
         log = f"Dec 10 06:55:46 h sshd[{number}]: Failed password for root from {address} port 1 ssh2"
         analyze(analyzer, log.encode())
-    assert len(analyzer.state.earlier) <= 2048 and analyzer.forgotten > 0
+    assert analyzer.state.table.size <= 1 << 20 and analyzer.forgotten > 0
 
 
 @settings(max_examples=300, deadline=None)
@@ -97,19 +96,6 @@ def test_all_faults_are_told_at_once_with_file_line_and_rule() -> None:
         (7, "rule 200002: <regex> does not compile as osregex: '|' inside parentheses"),
         (8, "rule 200002: unknown element <nonsense>"),
     ]
-
-
-def test_fields_with_endless_names_count_by_what_they_take() -> None:
-    """A log of 6 kB creates 256 fields with names of 4 kB each, so the memory of events must be bounded in bytes."""
-    analyzer = Analyzer(PROGRAM, host_name=b"m")
-    members = b",".join(b'"%d":1' % number for number in range(256))
-    earlier = EarlierEvents(PROGRAM, 8_192, max_bytes=20 << 20)
-    for number in range(60):
-        message = b'{"%s%d":{%s}}' % (b"k" * 4_000, number, members)
-        verdict = analyzer.analyze(Arrival(queue="1", location=b"/x", message=message, at=1e9))
-        assert verdict is not None and len(verdict.event.by_name) == 256
-        earlier.record(verdict.event, None)
-    assert len(earlier) < 25 and earlier.forgotten > 35
 
 
 def test_long_names_of_programs_and_long_addresses_are_not_remembered() -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from garrison.analysis.memory import Differences, FirstSeenLines
 from tests.analysis.lab import Lab, child
 
 SEEN = """<group name="g,">
@@ -69,15 +68,6 @@ def test_intrusion_alerts_that_begin_alike_are_one() -> None:
     assert asked(*(f"{'a' * 12}{letter}" for letter in "bcdef")) == [True] * 4 + [False]
 
 
-def test_first_seen_lines_are_bounded_and_told() -> None:
-    lines = FirstSeenLines([b"a", b"b"], max_lines=3)
-    assert lines.take_changes() == []
-    for line in (b"c", b"d"):
-        lines._add(line)
-    assert (lines.all_lines(), lines.take_changes(), lines.forgotten) == ([b"b", b"c", b"d"], [b"c", b"d"], 1)
-    assert lines.take_changes() == []
-
-
 def test_a_first_seen_line_has_no_newline_and_stays_distinct() -> None:
     lab = Lab(
         "",
@@ -114,12 +104,3 @@ def test_check_diff_is_kept_for_each_host() -> None:
 def test_check_diff_takes_the_place_of_the_search() -> None:
     lab = Lab(child(101, "<check_diff /><if_matched_sid>100</if_matched_sid>", 'level="7" frequency="9"'))
     assert lab.ids("a", "b", "b", "c") == [100, 101, 100, 101]
-
-
-def test_kept_logs_are_bounded_and_told() -> None:
-    kept = Differences({(b"h", 1): b"aaaa"}, max_bytes=10)
-    assert kept.take_changes() == {}
-    kept._keep((b"h", 2), b"bbbb")
-    kept._keep((b"i", 1), b"cccc")
-    assert kept.take_changes() == {(b"h", 1): None, (b"h", 2): b"bbbb", (b"i", 1): b"cccc"}
-    assert kept.forgotten == 1

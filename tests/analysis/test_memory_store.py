@@ -8,31 +8,64 @@ import pytest
 
 from garrison.analysis import memory_store
 from garrison.analysis.memory_store import MemoryStore
+from garrison.analysis.memory_table import DIFFERENCES, STORED
+from garrison.analysis.program import Program
+from garrison.analysis.state import State, new_state
 from garrison.ground.errors import StoreError
 
 
-def test_lines_come_back(tmp_path: Path) -> None:
+def loaded(queue: Path, memory_bytes: int = 1 << 20) -> State:
+    state = new_state(Program(), memory_bytes)
+    MemoryStore(queue).load(state, 0.0)
+    return state
+
+
+def stored_logs(queue: Path) -> dict[tuple[bytes, int], bytes]:
+    table = loaded(queue).table
+    return {(key[1], key[2]): table.get(key) for _, key in table.of_kind(DIFFERENCES)}
+
+
+def test_lines_come_back_with_their_senders(tmp_path: Path) -> None:
     store = MemoryStore(tmp_path)
-    assert store.load()[0].all_lines() == []
-    store.save([b"sshd  root", b"su \xff"], {})
-    store.save([b"sshd  ana"], {})
-    assert (tmp_path / "fts/fts-queue").read_bytes() == b"sshd  root\nsu \xff\nsshd  ana\n"
+    assert loaded(tmp_path).first_seen.all_lines() == []
+    lines = [(b"001", b"sshd  root"), (b"001", b"su \xff"), (b"a b\n", b"#sender:002 ana")]
+    store.save(lines[:2], {})
+    store.save(lines[2:], {})
     assert (tmp_path / "fts/fts-queue").stat().st_mode & 0o777 == 0o640
-    lines = MemoryStore(tmp_path).load()[0]
-    assert (lines.all_lines(), lines.take_changes()) == ([b"sshd  root", b"su \xff", b"sshd  ana"], [])
+    first_seen = loaded(tmp_path).first_seen
+    assert (first_seen.all_lines(), first_seen.take_changes()) == (lines, [])
 
 
-def test_only_the_newest_lines_come_back(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(memory_store, "MAX_LINES_BYTES", 12)
+def test_the_lines_of_a_stock_manager_are_read(tmp_path: Path) -> None:
+    (tmp_path / "fts").mkdir()
+    (tmp_path / "fts/fts-queue").write_bytes(b"sshd  root\n\nsshd  ana\n")
+    assert loaded(tmp_path).first_seen.all_lines() == [(STORED, b"sshd  root"), (STORED, b"sshd  ana")]
+
+
+def test_a_flood_in_the_file_costs_only_its_sender_after_a_restart(tmp_path: Path) -> None:
+    flood = [(b"002", b"sshd  %d" % number) for number in range(1_000)]
+    MemoryStore(tmp_path).save([(b"001", b"sshd  root"), *flood], {})
+    state = loaded(tmp_path, 20_000)
+    assert state.first_seen.knows(b"sshd  root")
+    assert {cut.sender for cut in state.table.cuts()} == {b"002"}
+
+
+def test_an_overgrown_file_is_written_anew(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(memory_store, "REWRITE_AFTER_BYTES", 20)
     store = MemoryStore(tmp_path)
-    store.save([b"one", b"two", b"three", b"four"], {})
-    again = MemoryStore(tmp_path)
-    assert again.load()[0].all_lines() == [b"three", b"four"]
-    assert not again.is_overgrown
-    store.save([b"five", b"six"], {})
+    store.save([(b"001", b"a 1")], {})
+    assert not store.is_overgrown
+    store.save([(b"001", b"a 2")], {})
     assert store.is_overgrown
-    store.rewrite([b"six"])
-    assert (tmp_path / "fts/fts-queue").read_bytes() == b"six\n" and not store.is_overgrown
+    store.rewrite([(b"001", b"a 2")])
+    assert (tmp_path / "fts/fts-queue").read_bytes() == b"#sender:001\na 2\n" and not store.is_overgrown
+
+
+def test_a_cut_log_leaves_no_folder_behind(tmp_path: Path) -> None:
+    store = MemoryStore(tmp_path)
+    store.save([], {(b"a/b", 1): b"x" * 3_000, (b"web01", 1): b"y" * 3_000})
+    store.save([], loaded(tmp_path, 5_000).differences.take_changes())
+    assert [path.name for path in (tmp_path / "diff").iterdir()] == ["web01"]
 
 
 HOSTS = [
@@ -61,9 +94,9 @@ def test_kept_logs_come_back_for_any_host(tmp_path: Path) -> None:
     assert {path.relative_to(tmp_path).parts[:2] for path in tmp_path.rglob("last-entry")} == {
         ("queue", "diff")
     }
-    assert MemoryStore(queue).load()[1]._last == kept
+    assert stored_logs(queue) == kept
     store.save([], {(b"web01", 100): None, (b"a/b", 105): None})
-    assert len(MemoryStore(queue).load()[1]._last) == len(HOSTS) - 2
+    assert len(stored_logs(queue)) == len(HOSTS) - 2
 
 
 def test_strange_files_are_passed_over(tmp_path: Path) -> None:
@@ -77,10 +110,10 @@ def test_strange_files_are_passed_over(tmp_path: Path) -> None:
     (diff / "#feed/1/last-entry").write_bytes(b"forged\0")
     (diff / "link").symlink_to(diff / "web01")
     (diff / "file").write_bytes(b"")
-    assert MemoryStore(tmp_path).load()[1]._last == {}
+    assert stored_logs(tmp_path) == {}
 
 
 def test_a_disk_that_does_not_take_it_is_told(tmp_path: Path) -> None:
     (tmp_path / "fts").write_text("no folder")
     with pytest.raises(StoreError):
-        MemoryStore(tmp_path).save([b"x"], {})
+        MemoryStore(tmp_path).save([(b"001", b"x")], {})

@@ -16,7 +16,7 @@ def reloaded(lab: Lab, rules: str, **texts: Any) -> Lab:
     """Return the same analyzer with another ruleset."""
     new = Lab(rules, is_log_test=False, **texts)
     new.at = lab.at
-    state = transferred(lab.analyzer.state, lab.program, new.program, 8192)
+    state = transferred(lab.analyzer.state, lab.program, new.program)
     new.analyzer = Analyzer(new.program, host_name=b"manager", state=state)
     return new
 
@@ -48,10 +48,10 @@ def test_a_group_goes_on_over_a_reload() -> None:
     assert reloaded(lab, rules).ids("a") == [101]
 
 
-def test_a_new_composite_counts_what_was_there() -> None:
-    lab = Lab("", is_log_test=False)
-    lab.ids("a", "a", "a")
-    assert reloaded(lab, BURST).ids("a") == [101]
+def test_a_changed_frequency_counts_the_earlier_events() -> None:
+    lab = Lab(BURST, is_log_test=False)
+    lab.ids("a", "a")
+    assert reloaded(lab, BURST.replace('"4"', '"3"')).ids("a") == [101]
 
 
 def test_events_of_a_changed_rule_are_not_counted() -> None:
@@ -98,12 +98,10 @@ def test_what_was_seen_and_kept_stays_seen_and_kept() -> None:
     assert reloaded(lab, child(101, "<check_diff />", 'level="7"')).ids("same", "other") == [100, 101]
 
 
-def test_what_was_forgotten_is_still_told() -> None:
-    lab = Lab("", is_log_test=False, memory_size=2048)
-    for _ in range(2049):
-        lab.analyze("a")
-    assert lab.analyzer.forgotten == 10
-    assert reloaded(lab, "").analyzer.state.forgotten()["events"] == 10
+def test_cuts_are_still_counted_after_a_reload() -> None:
+    lab = Lab(BURST, is_log_test=False, memory_bytes=1)
+    lab.ids("a", "a")
+    assert reloaded(lab, "").analyzer.state.forgotten()["events"] == 2
 
 
 def test_of_two_rules_that_say_the_same_each_has_its_own_successor() -> None:
@@ -113,5 +111,5 @@ def test_of_two_rules_that_say_the_same_each_has_its_own_successor() -> None:
     lab = Lab(root, is_log_test=False)
     new = Lab(root, is_log_test=False)
     lab.analyzer.state.fired[:] = range(len(lab.program.rules))
-    state = transferred(lab.analyzer.state, lab.program, new.program, 8192)
+    state = transferred(lab.analyzer.state, lab.program, new.program)
     assert state.fired == list(range(len(new.program.rules)))

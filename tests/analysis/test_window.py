@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
+import random
+
 import pytest
 
 from garrison.analysis.source import Thresholds
-from garrison.analysis.window import EarlierEvents
 from tests.analysis.lab import BASE, Lab, child, rule
 
 
@@ -269,29 +271,89 @@ def test_a_failing_search_shows_nothing() -> None:
     assert verdicts[-1].rule is not None and verdicts[-1].rule.id == 102 and verdicts[-1].previous == ()
 
 
-def test_old_events_go_ten_at_a_time_and_as_they_age() -> None:
-    """Vector of spec 5.1: two pending events exist up to the 2048th recorded event, and are gone after the 2049th."""
-    rules = counted(101, 'level="10" frequency="4" timeframe="9999"')
-    for filling, expected in ((2045, 101), (2047, 100)):
-        lab = Lab(rules, memory_size=2048)
-        lab.ids("a", "a")
-        for _ in range(filling):
-            lab.analyze("filling", program="oth")
-        assert lab.ids("a", "a")[-1] == expected, filling
-    for age, expected in ((1, 101), (100, 100)):
-        lab = Lab(rules, memory_size=2048)
-        for _ in range(1000):
-            lab.analyze("filling", program="oth")
-        lab.ids("a", "a", "a")
-        lab.wait(age)
-        for _ in range(1050):
-            lab.analyze("filling", program="oth")
-        assert lab.id("a") == expected, age
+def test_events_that_no_rule_counts_take_no_memory() -> None:
+    lab = Lab(counted(101, 'level="10" frequency="3"', "<same_srcip />"))
+    lab.ids("a", "b", program="oth")
+    lab.ids("without an address")
+    assert lab.analyzer.state.table.size == 0
 
 
-def test_events_are_bounded_in_bytes_and_told() -> None:
-    lab = Lab("")
-    earlier = EarlierEvents(lab.program, 2048, max_bytes=100_000)
-    for number in range(10):
-        earlier.record(lab.analyze("x" * 10_000 + str(number)).event, None)
-    assert (len(earlier), earlier.forgotten) == (3, 7)
+@pytest.mark.parametrize("inside", ["", "<different_srcip />", "<different_srcip /><different_user />"])
+@pytest.mark.parametrize("addresses", [1, 2, 1_000])
+def test_a_window_stays_small_in_a_long_series(inside: str, addresses: int) -> None:
+    # The rule hangs below the other program, so it never takes these events.
+    lab = Lab(counted(101, 'level="10" frequency="5"', f"<if_sid>200</if_sid>{inside}"))
+    for number in range(500):
+        lab.analyze(json.dumps({"srcip": str(number % addresses), "dstuser": str(number % 7)}))
+    assert 0 < lab.analyzer.state.table.size < 20_000
+
+
+def test_an_expired_window_leaves_the_memory_without_a_cut() -> None:
+    lab = Lab(counted(101, 'level="10" frequency="9" timeframe="60"', "<same_srcip />"))
+    for number in range(2_000):
+        lab.wait(1)
+        lab.analyze(json.dumps({"srcip": str(number)}))
+    assert len(lab.analyzer.state.table) < 100 and lab.analyzer.forgotten == 0
+
+
+OPTIONS = {
+    "<same_srcip />": lambda old, new: "srcip" in new and old.get("srcip") == new["srcip"],
+    "<different_user />": lambda old, new: "dstuser" not in new or old.get("dstuser") != new["dstuser"],
+    "<different_url />": lambda old, new: "url" not in new or old.get("url") != new["url"],
+    "<different_field>x</different_field>": lambda old, new: old.get("x") != new.get("x"),
+}
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_windows_give_the_verdicts_of_a_list_that_forgets_nothing(seed: int) -> None:
+    dice = random.Random(seed)
+    rules = [
+        (
+            number,
+            level,
+            dice.randint(2, 7),
+            dice.choice([5, 60, 9_999]),
+            dice.sample(list(OPTIONS), dice.randint(0, 3)),
+        )
+        for number, level in ((101, 12), (102, 10), (103, 8))
+    ]
+    # Rules below the second program make the searches rare, so that the windows grow long.
+    parent = dice.choice([100, 200])
+    lab = Lab(
+        "".join(
+            counted(
+                number,
+                f'level="{level}" frequency="{frequency}" timeframe="{span}"',
+                f"<if_sid>{parent}</if_sid>" + "".join(options),
+            )
+            for number, level, frequency, span, options in rules
+        )
+    )
+    history: list[dict] = []
+    for step in range(400):
+        lab.wait(dice.choice([0, 0, 1, 4]))
+        fields = {
+            name: dice.choice("aaaaaabbcd")
+            for name in ("srcip", "dstuser", "url", "x")
+            if dice.random() < 0.9
+        }
+        expected = base = 200 if parent == 200 and dice.random() < 0.1 else 100
+        text = json.dumps(fields) + f" {step}"
+        previous = []
+        for number, level, frequency, span, options in rules if base == parent else ():
+            counted_events = []
+            for old in reversed(history):
+                if lab.at - old["at"] <= span and all(OPTIONS[option](old, fields) for option in options):
+                    if old["mark"] >= level:
+                        break
+                    counted_events.append(old)
+            if len(counted_events) >= frequency - 1:
+                expected, previous = number, [old["text"] for old in counted_events[: frequency - 1]]
+                if frequency > 2:
+                    counted_events[0]["mark"] = level
+                break
+        verdict = lab.analyze(text, program="tst" if base == 100 else "oth")
+        assert verdict.rule is not None and verdict.rule.id == expected, step
+        assert [log.decode().partition(": ")[2] for log in verdict.previous] == previous, step
+        if expected == 100:
+            history.append({**fields, "at": lab.at, "mark": 0, "text": text})

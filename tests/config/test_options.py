@@ -101,7 +101,6 @@ NODE_OPTIONS: list[tuple[str, str, Any, str, Any, tuple[str, str] | None]] = [
     ("global", "global_.alerts_log", True, "<alerts_log>no</alerts_log>", False, flag("alerts_log")),
     ("global", "global_.logall", False, "<logall>yes</logall>", True, flag("logall")),
     ("global", "global_.logall_json", False, "<logall_json>yes</logall_json>", True, flag("logall_json")),
-    ("global", "global_.memory_size", 8192, "<memory_size>2048</memory_size>", 2048, number("memory_size", 2048, 10_000_000)),
     ("global", "global_.agents_disconnection_time_s", 900, "<agents_disconnection_time>1s</agents_disconnection_time>", 1, interval("agents_disconnection_time", 1)),
     ("global", "global_.agents_disconnection_alert_time_s", 0, "<agents_disconnection_alert_time>1w</agents_disconnection_alert_time>", 604800, interval("agents_disconnection_alert_time")),
     ("global", "global_.rotate_interval_s", 0, "<rotate_interval>1d</rotate_interval>", 86400, of("rotate_interval", "599", "0 for no rotation, or a time from 600s to 1d")),

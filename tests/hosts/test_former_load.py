@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from datetime import timedelta
 
+from garrison.analysis.memory import FirstSeenLines
+from garrison.analysis.memory_table import MemoryTable
 from garrison.analysis.modules.assessment_results import Results
 from garrison.hosts.former_load import StoredStates
 from garrison.hosts.tables import ROOTCHECK, SCA_CHECKS
@@ -13,7 +15,11 @@ STORED_AFTER = timedelta(milliseconds=1)
 
 
 def test_results_follow_an_agent_there_and_back(lab: HostLab) -> None:
-    a, b, former = Results(), Results(), StoredStates(lab.path)
+    a, b, former = (
+        Results(FirstSeenLines(MemoryTable())),
+        Results(FirstSeenLines(MemoryTable())),
+        StoredStates(lab.path),
+    )
     steps = [
         (a, "passed", True, (True, None)),
         (b, "passed", True, (False, "passed")),

@@ -72,7 +72,7 @@ def remember(logs: Path, events: Iterable[Arrival]) -> None:
 
 
 def process_order(logs: Path, order: JobOrder) -> ProcessOrder:
-    return ProcessOrder(order=order, ruleset=RULESET, logs=str(logs), host_name="m", memory_size=8192)
+    return ProcessOrder(order=order, ruleset=RULESET, logs=str(logs), host_name="m", memory_bytes=1 << 26)
 
 
 def order_of(task: JobTask, *nodes: str) -> JobOrder:

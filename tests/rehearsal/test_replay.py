@@ -41,7 +41,9 @@ EVENTS = [event(0), event(9, "v1 refused ana from 10.0.0.2"), event(20, "v1 open
 def changes(
     files: Mapping[str, bytes | None], events: Sequence[Arrival], present: Source = RULESET
 ) -> dict[int, RuleChange]:
-    replay = RulesetReplay(present, with_files(present, files), since=BEGIN, host_name=b"m", memory_size=8192)
+    replay = RulesetReplay(
+        present, with_files(present, files), since=BEGIN, host_name=b"m", memory_bytes=1 << 26
+    )
     replay.feed(events)
     return {each.rule.id: each for each in merge_changes([replay.report()], PERIOD).rules}
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.analysis.sigma.correlation import CorrelationGroups
 from garrison.analysis.state import transferred
 from tests.sigma.lab import SigmaLab, converted, correlation, rule, windows
 
@@ -57,13 +56,13 @@ def test_a_correlation_counts_another_one() -> None:
 def test_counts_outlive_a_reload_unless_the_rule_changed(members: str, expected: str) -> None:
     old, new = (SigmaLab(*BASES, correlation(each)) for each in (COUNT, members))
     assert alerts(old, "a:ana a:ana") == ". ."
-    new.analyzer.state = transferred(old.analyzer.state, old.analyzer.program, new.analyzer.program, 8192)
+    new.analyzer.state = transferred(old.analyzer.state, old.analyzer.program, new.analyzer.program)
     assert alerts(new, "a:ana") == expected
 
 
 def test_a_full_memory_drops_idle_groups_and_counts_them() -> None:
     lab = SigmaLab(*BASES, correlation(COUNT))
-    lab.analyzer.state.sigma.groups = CorrelationGroups(max_entries=3)
+    lab.analyzer.state.table.max_bytes = 3_000
     assert alerts(lab, "a:ana a:bob a:ana a:eve a:ana a:bob a:bob") == ". . . . many . ."
     assert lab.analyzer.forgotten == 1
 

@@ -45,7 +45,6 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
     names = decoder_names(forest.forest())
     lists = {name: cdb.read_list(text) for name, text in source.lists.items()}
     tree = TreeBuilder(source.thresholds, names | missing, lists)
-    largest = 0
     sigma_sets = tuple(file for file in source.rules if file.path.endswith(SET_SUFFIX))
     sigma = parsed.sigma(sigma_sets, source.thresholds, filters=filters)
     exceptions = SigmaExceptions(sigma, tree.ids)
@@ -55,7 +54,6 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
         for rule in rules:
             if not exceptions.takes(rule, report):
                 tree.add(rule, report)
-            largest = max(largest, rule.frequency or 0)
         faults += report.in_order
     faults += sigma.faults
     if any(not fault.is_warning for fault in faults):
@@ -73,7 +71,6 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
         rules=tree.rules,
         windows=tree.windows,
         prefilter=prefilter,
-        largest_frequency=largest,
         log_alert_level=source.thresholds.log_alert_level,
         decoder_names=names,
         lists=lists,

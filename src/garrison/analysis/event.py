@@ -14,6 +14,12 @@ from typing import Any, Final, NamedTuple
 
 LOCAL_AGENT: Final = b"000"
 
+FROM_NETWORK: Final = "2"
+"""The queue of syslog senders without an agent; the location of their events is the sender's address."""
+
+OTLP_LOCATION: Final = b"otlp/"
+"""The location of events that arrive by OTLP begins so; the names of their source follow."""
+
 STATIC_FIELDS = (
     "protocol",
     "action",
@@ -163,6 +169,14 @@ class Event:
         self.is_first_seen = is_first_seen
         self.replaced = 0
         self.refusal = None
+
+    def sender(self) -> bytes:
+        """Return the agent's id, or the location for a syslog or OTLP sender, whose events all have the id 000."""
+        if self.agent_id == LOCAL_AGENT and (
+            self.queue == FROM_NETWORK or self.location.startswith(OTLP_LOCATION)
+        ):
+            return self.location
+        return self.agent_id
 
     def copy(self) -> Event:
         """Return an equal event. It has its own fields, because `<alias>` and `<throttle>` add some."""

@@ -1,25 +1,33 @@
 """Memory of the analysis besides earlier events: first-seen lines, last logs of `check_diff`, accumulated fields.
 Pure.
 
-All parts are bounded and count the entries that they drop. `take_changes` returns the changes for `memory_store`.
+All parts keep their entries in a `MemoryTable`. `take_changes` returns the changes for `memory_store`.
 Source: spec/analysis.md 8, 12.1, 12.4; spec/analysis-2-rules.md 5.7, 5.8.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections import OrderedDict, deque
-from collections.abc import Iterable, Mapping
+from collections import deque
+from collections.abc import Iterable
 
-from garrison.analysis.event import Event
+from garrison.analysis.event import LOCAL_AGENT, Event
+from garrison.analysis.memory_table import (
+    ACCUMULATED,
+    DIFFERENCES,
+    FIRST_SEEN,
+    NEVER,
+    STORED,
+    VALUE_BYTES,
+    Key,
+    MemoryTable,
+    Topic,
+)
 from garrison.analysis.program import DecoderNode, FirstSeen
 
 MAX_LINE_BYTES = 255
 MAX_WHOLE_BYTES = 256
 """Length of a first-seen line without and with dynamic fields. Fixed: the lines on disk are compared byte for byte."""
-MAX_LINES = 200_000
-MAX_LINES_BYTES = 32 << 20
-"""First-seen lines. Halved: old values count as new again, with false alerts; doubled: more memory and slower starts."""
 SIMILAR_BYTES = 14
 SIMILAR_LINES = 32
 MIN_SIMILAR = 3
@@ -27,72 +35,61 @@ MIN_SIMILAR = 3
 
 ACCUMULATE_S = 120
 """Age of accumulated fields. Halved: slow transactions lose fields; doubled: fields leak into a reused id."""
-MAX_ACCUMULATED = 20_000
-"""Open transactions. Halved: busy mail servers lose fields; doubled: twice the memory."""
 MAX_ACCUMULATED_BYTES = 80
 """Length of one accumulated field, fixed by the specification."""
 _ACCUMULATED = ("dstuser", "srcuser", "dstip", "srcip", "dstport", "srcport", "data")
 
-MAX_DIFFERENCES = 20_000
-MAX_DIFFERENCES_BYTES = 64 << 20
-"""Logs kept for `check_diff`. Halved: large fleets miss changes; doubled: twice the memory and disk space."""
 MAX_DIFFERENCE_BYTES = 65_536
-"""Longer logs are not compared. Halved: long command outputs are missed; doubled: one log takes twice the memory."""
+"""Longer logs are not compared. No agent's message is so long."""
+FOLDER_BYTES = 12 << 10
+"""Disk space of one stored log with its folders. A log's header can name any host, so such entries weigh this much."""
 
 DifferenceKey = tuple[bytes, int]
 """(host name, rule id)."""
+SeenLine = tuple[bytes, bytes]
+"""(sender, first-seen line)."""
+
+_LINES: Topic = (FIRST_SEEN, b"", b"")
+_LOGS: Topic = (DIFFERENCES, b"", b"")
+_FIELDS: Topic = (ACCUMULATED, b"", b"")
 
 
 class FirstSeenLines:
-    """Combinations of field values that were seen before. `lines` come from former runs, oldest first."""
+    """Combinations of field values that were seen before."""
 
-    def __init__(self, lines: Iterable[bytes] = (), *, max_lines: int = MAX_LINES) -> None:
-        self._lines: OrderedDict[bytes, None] = OrderedDict()
-        self._bytes = 0
-        self._max_lines = max_lines
+    def __init__(self, table: MemoryTable) -> None:
+        self._table = table
         self._recent: deque[bytes] = deque(maxlen=SIMILAR_LINES)
-        self._changes: deque[bytes] = deque(maxlen=max_lines)
-        self.forgotten = 0
-        for line in lines:
-            self._add(line)
-        self._changes.clear()
+        self._changes: list[SeenLine] | None = None
 
-    def __len__(self) -> int:
-        return len(self._lines)
+    def restore(self, lines: Iterable[SeenLine], at: float) -> None:
+        """Add the lines of former runs, oldest first, and collect changes from now on."""
+        for sender, line in lines:
+            self._table.put((_LINES, line), True, sender, VALUE_BYTES + len(line), at, NEVER)
+        self._changes = []
 
     def is_first(self, event: Event, node: DecoderNode) -> bool:
         """Return True the first time that the decoder's `fts` fields have these values together."""
         if node.first_seen is None or event.decoder is None:
             return False
         line = _line(event, event.decoder.name, node.first_seen)
-        if line in self._lines:
-            return False
-        if node.category == "ids":
+        if node.category == "ids" and not self.knows(line):
             line = self._collapsed(line)
-            if line in self._lines:
-                return False
-            self._recent.append(line)
-        self._add(line)
-        return True
+            if not self.knows(line):
+                self._recent.append(line)
+        return self.add(line, event.sender(), event.at)
 
     def knows(self, line: bytes) -> bool:
         """Return True if the line was added before."""
-        return line in self._lines
+        return self._table.get((_LINES, line)) is not None
 
-    def add(self, line: bytes) -> None:
-        """Remember a line that comes from no decoder. It must hold no line break."""
-        self._add(line)
-
-    def _add(self, line: bytes) -> None:
-        if line in self._lines:
-            return
-        self._lines[line] = None
-        self._bytes += len(line)
-        self._changes.append(line)
-        while len(self._lines) > self._max_lines or self._bytes > MAX_LINES_BYTES:
-            oldest, _ = self._lines.popitem(last=False)
-            self._bytes -= len(oldest)
-            self.forgotten += 1
+    def add(self, line: bytes, sender: bytes, at: float) -> bool:
+        """Remember a line, which must hold no line break. Return True if it is new."""
+        is_new = not self.knows(line)
+        if is_new and self._changes is not None:
+            self._changes.append((sender, line))
+        self._table.put((_LINES, line), True, sender, VALUE_BYTES + len(line), at, NEVER)
+        return is_new
 
     def _collapsed(self, line: bytes) -> bytes:
         """Return `line`, or only its beginning if three recent lines begin alike: their kind is then known."""
@@ -104,15 +101,14 @@ class FirstSeenLines:
             return line[:SIMILAR_BYTES]
         return line
 
-    def take_changes(self) -> list[bytes]:
-        """Return the lines added since the last call, without line ends."""
-        news = list(self._changes)
-        self._changes.clear()
-        return news
+    def take_changes(self) -> list[SeenLine]:
+        """Return the lines added since `restore` or the last call, without line ends."""
+        changes, self._changes = self._changes or [], []
+        return changes
 
-    def all_lines(self) -> list[bytes]:
-        """Return all known lines, oldest first."""
-        return list(self._lines)
+    def all_lines(self) -> list[SeenLine]:
+        """Return all known lines; those of each sender stand oldest first."""
+        return [(sender, key[1]) for sender, key in self._table.of_kind(FIRST_SEEN)]
 
 
 def _line(event: Event, decoder: bytes, first: FirstSeen) -> bytes:
@@ -138,67 +134,64 @@ def _line(event: Event, decoder: bytes, first: FirstSeen) -> bytes:
 
 
 class Differences:
-    """The last log of each rule and host, for `check_diff`. `kept` comes from former runs."""
+    """The last log of each rule and host, for `check_diff`."""
 
-    def __init__(
-        self, kept: Mapping[DifferenceKey, bytes] | None = None, *, max_bytes: int = MAX_DIFFERENCES_BYTES
-    ) -> None:
-        self._last: OrderedDict[DifferenceKey, bytes] = OrderedDict()
-        self._bytes = 0
-        self._max_bytes = max_bytes
-        self._changes: dict[DifferenceKey, bytes | None] = {}
-        self.forgotten = 0
-        for key, log in (kept or {}).items():
-            self._keep(key, log)
-        self._changes.clear()
+    def __init__(self, table: MemoryTable) -> None:
+        self._table = table
+        self._changes: dict[DifferenceKey, bytes | None] | None = None
+
+    def restore(self, logs: Iterable[tuple[DifferenceKey, bytes]], at: float) -> None:
+        """Add the logs of former runs, and collect changes from now on."""
+        self._changes = {}
+        self._table.on_cut(DIFFERENCES, self._note_cut)
+        for (host, rule_id), log in logs:
+            self._table.put((_LOGS, host, rule_id), log, STORED, _difference_size(host, log), at, NEVER)
 
     def differs(self, event: Event, rule_id: int) -> bytes | None:
         """Return the previous log if this one differs; None for the first log, an equal one, and one that is too long."""
         if event.size >= MAX_DIFFERENCE_BYTES:
             return None
-        key = (event.hostname, rule_id)
-        before = self._last.get(key)
-        if before == event.log:
-            self._last.move_to_end(key)
-            return None
-        self._keep(key, event.log)
-        return before
+        key = (_LOGS, event.hostname, rule_id)
+        before: bytes | None = self._table.get(key)
+        if before != event.log and self._changes is not None:
+            self._changes[event.hostname, rule_id] = event.log
+        size = _difference_size(event.hostname, event.log) + (
+            FOLDER_BYTES if event.agent_id == LOCAL_AGENT else 0
+        )
+        self._table.put(key, event.log, event.sender(), size, event.at, NEVER)
+        return None if before == event.log else before
 
-    def _keep(self, key: DifferenceKey, log: bytes) -> None:
-        before = self._last.pop(key, None)
-        self._bytes += len(log) - (len(before) if before is not None else 0)
-        self._last[key] = log
-        self._changes[key] = log
-        while len(self._last) > MAX_DIFFERENCES or self._bytes > self._max_bytes:
-            oldest, forgotten = self._last.popitem(last=False)
-            self._bytes -= len(forgotten)
-            self._changes[oldest] = None
-            self.forgotten += 1
-        while len(self._changes) > MAX_DIFFERENCES:
-            del self._changes[next(iter(self._changes))]
+    def _note_cut(self, key: Key) -> None:
+        if self._changes is not None:
+            self._changes[key[1], key[2]] = None
 
     def take_changes(self) -> dict[DifferenceKey, bytes | None]:
-        """Return the changes since the last call: the new log of each key, None if the key was dropped."""
-        news, self._changes = self._changes, {}
-        return news
+        """Return the changes since `restore` or the last call: the new log of each key, None if the key was cut."""
+        changes, self._changes = self._changes or {}, {}
+        return changes
+
+
+def _difference_size(host: bytes, log: bytes) -> int:
+    return 3 * VALUE_BYTES + len(host) + len(log)
 
 
 class Accumulator:
     """Collects fields of events that share host, decoder and id, for example the lines of one mail."""
 
-    def __init__(self) -> None:
-        self._kept: OrderedDict[tuple[bytes, bytes, bytes], tuple[float, dict[str, bytes]]] = OrderedDict()
-        self.forgotten = 0
+    def __init__(self, table: MemoryTable) -> None:
+        self._table = table
 
     def accumulate(self, event: Event) -> None:
         """Fill the event's empty fields from earlier events, and remember its new ones."""
         identity = event.static.get("id")
         if event.decoder is None or identity is None:
             return
-        key = (event.hostname, event.decoder.name, identity)
-        if sum(map(len, key)) + 2 >= 256:
+        names_bytes = len(event.hostname) + len(event.decoder.name) + len(identity)
+        if names_bytes + 2 >= 256:
             return
-        at, kept = self._kept.get(key, (event.at, {}))
+        key = (_FIELDS, event.hostname, event.decoder.name, identity)
+        earlier: tuple[float, dict[str, bytes]] | None = self._table.get(key)
+        at, kept = earlier or (event.at, {})
         if event.at - at > ACCUMULATE_S:
             kept = {}
         for name in _ACCUMULATED:
@@ -207,8 +200,5 @@ class Accumulator:
                 event.static[name] = kept[name]
             elif value and name not in kept and len(value) <= MAX_ACCUMULATED_BYTES:
                 kept[name] = value
-        self._kept[key] = (event.at, kept)
-        self._kept.move_to_end(key)
-        while len(self._kept) > MAX_ACCUMULATED:
-            self._kept.popitem(last=False)
-            self.forgotten += 1
+        size = names_bytes + VALUE_BYTES * (8 + len(kept)) + sum(map(len, kept.values()))
+        self._table.put(key, (event.at, kept), event.sender(), size, event.at, event.at + ACCUMULATE_S)

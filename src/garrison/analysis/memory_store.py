@@ -1,9 +1,9 @@
 """Stores the memory of the analysis on disk, in the files that stock managers use.
 
-    queue/fts/fts-queue                           one first-seen line per line
+    queue/fts/fts-queue                           one first-seen line per line; `#sender:NAME` owns those after it
     queue/diff/<host>/<rule id>/last-entry        the last log of a `check_diff` rule, with a final zero byte
 
-Earlier events, rule counters and ignore times are not stored; they end with the process. `load` reads both files at the
+Earlier events, rule counters and ignore times are not stored; they end with the process. `load` reads both at the
 start. `save` adds the changes and may run in a thread. Host names come from logs, so only plain names become folder
 names; others are replaced by a digest. Source: spec/analysis-2-rules.md 5.7, 5.8; spec/analysis-1-decoding.md 6.
 """
@@ -14,22 +14,24 @@ import hashlib
 import os
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
+from urllib.parse import quote_from_bytes, unquote_to_bytes
 
-from garrison.analysis.memory import (
-    MAX_DIFFERENCE_BYTES,
-    MAX_DIFFERENCES,
-    MAX_LINES,
-    MAX_LINES_BYTES,
-    DifferenceKey,
-    Differences,
-    FirstSeenLines,
-)
+from garrison.analysis.memory import MAX_DIFFERENCE_BYTES, DifferenceKey, SeenLine
+from garrison.analysis.memory_table import STORED
+from garrison.analysis.state import State
 from garrison.ground.errors import StoreError
 from garrison.ground.files import write_atomic
 
 FILE_MODE, FOLDER_MODE = 0o640, 0o750
 HOST_FILE = ".host"
+SENDER_MARK = b"#sender:"
+"""A first-seen line always has blanks, so a stock manager reads such a line as one that never occurs."""
+MAX_READ_BYTES = 4_096
+"""A longer line of the file is read in parts. No first-seen line has more than 300 bytes."""
+REWRITE_AFTER_BYTES = 32 << 20
+"""The file of lines is written anew when it has doubled and grown by this much, so that cut lines leave it."""
 
 _PLAIN = re.compile(rb"[A-Za-z0-9_][A-Za-z0-9._-]{0,127}")
 
@@ -40,42 +42,39 @@ class MemoryStore:
     def __init__(self, queue: Path) -> None:
         self._lines = queue / "fts/fts-queue"
         self._differences = queue / "diff"
-        self._written_bytes = 0
+        self._written_bytes = self._rewritten_bytes = 0
 
-    def load(self) -> tuple[FirstSeenLines, Differences]:
-        """Return the memory of former runs. Unreadable files count as missing."""
-        return FirstSeenLines(self._read_lines()), Differences(dict(self._read_differences()))
+    def load(self, state: State, at: float) -> None:
+        """Put the memory of former runs into `state`. `at` is the present time. Unreadable files count as missing."""
+        state.first_seen.restore(self._read_lines(), at)
+        state.differences.restore(self._read_differences(), at)
 
-    def _read_lines(self) -> list[bytes]:
-        """Return the newest lines, up to the bound."""
-        try:
-            with self._lines.open("rb") as file:
-                self._written_bytes = os.fstat(file.fileno()).st_size
-                file.seek(max(0, self._written_bytes - MAX_LINES_BYTES))
-                lines = file.read(MAX_LINES_BYTES).split(b"\n")
-        except OSError:
-            return []
-        if self._written_bytes > MAX_LINES_BYTES:
-            del lines[0]  # the first line is cut
-        return [line for line in lines if line][-MAX_LINES:]
+    def _read_lines(self) -> Iterator[SeenLine]:
+        sender = STORED
+        with suppress(OSError), self._lines.open("rb") as file:
+            self._written_bytes = os.fstat(file.fileno()).st_size
+            while text := file.readline(MAX_READ_BYTES):
+                line = text.removesuffix(b"\n")
+                if line.startswith(SENDER_MARK) and b" " not in line:
+                    sender = unquote_to_bytes(line.removeprefix(SENDER_MARK))
+                elif line:
+                    yield sender, line
 
     def _read_differences(self) -> Iterator[tuple[DifferenceKey, bytes]]:
-        left = MAX_DIFFERENCES
         for folder in _folders(self._differences):
             host = _host_of(folder)
             for place in _folders(folder):
-                if host is None or not place.name.isascii() or not place.name.isdigit() or left == 0:
+                if host is None or not place.name.isascii() or not place.name.isdigit():
                     continue
                 log = _read(place / "last-entry", MAX_DIFFERENCE_BYTES)
                 if log is not None:
-                    left -= 1
                     yield (host, int(place.name[:10])), log.removesuffix(b"\0")
 
-    def save(self, lines: Sequence[bytes], differences: Mapping[DifferenceKey, bytes | None]) -> None:
+    def save(self, lines: Sequence[SeenLine], differences: Mapping[DifferenceKey, bytes | None]) -> None:
         """Append `lines`, and write or remove each of `differences`. Raises `StoreError`."""
         try:
             if lines:
-                self._append(b"".join(line + b"\n" for line in lines))
+                self._append(_encode_lines(lines))
             for (host, rule_id), log in differences.items():
                 self._write_difference(host, rule_id, log)
         except OSError as error:
@@ -83,14 +82,14 @@ class MemoryStore:
 
     @property
     def is_overgrown(self) -> bool:
-        """True if the file of lines mostly holds dropped lines; then call `rewrite`."""
-        return self._written_bytes > 2 * MAX_LINES_BYTES
+        """True if the file of lines may mostly hold cut lines; then call `rewrite`."""
+        return self._written_bytes > 2 * self._rewritten_bytes + REWRITE_AFTER_BYTES
 
-    def rewrite(self, lines: Sequence[bytes]) -> None:
+    def rewrite(self, lines: Sequence[SeenLine]) -> None:
         """Replace the file of lines. Raises `StoreError`."""
-        content = b"".join(line + b"\n" for line in lines)
+        content = _encode_lines(lines)
         write_atomic(self._lines, content, FILE_MODE)
-        self._written_bytes = len(content)
+        self._written_bytes = self._rewritten_bytes = len(content)
 
     def _append(self, content: bytes) -> None:
         self._lines.parent.mkdir(mode=FOLDER_MODE, parents=True, exist_ok=True)
@@ -110,11 +109,31 @@ class MemoryStore:
         place = folder / str(rule_id)
         if log is None:
             (place / "last-entry").unlink(missing_ok=True)
+            _remove_empty(place)
             return
         place.mkdir(mode=FOLDER_MODE, parents=True, exist_ok=True)
         if folder.name.startswith("#") and not (folder / HOST_FILE).exists():
             write_atomic(folder / HOST_FILE, host, FILE_MODE, durable=False)
         write_atomic(place / "last-entry", log + b"\0", FILE_MODE, durable=False)
+
+
+def _encode_lines(lines: Sequence[SeenLine]) -> bytes:
+    parts, last_sender = [], None
+    for sender, line in lines:
+        if sender != last_sender:
+            parts.append(SENDER_MARK + quote_from_bytes(sender).encode())
+        parts.append(line)
+        last_sender = sender
+    return b"".join(part + b"\n" for part in parts)
+
+
+def _remove_empty(place: Path) -> None:
+    """Remove the folder of a rule, and that of its host, unless they hold other files."""
+    with suppress(OSError):
+        place.rmdir()
+        if set(os.listdir(place.parent)) <= {HOST_FILE}:
+            (place.parent / HOST_FILE).unlink(missing_ok=True)
+            place.parent.rmdir()
 
 
 def _folder_name(host: bytes) -> str:
@@ -133,10 +152,9 @@ def _host_of(folder: Path) -> bytes | None:
 
 
 def _folders(folder: Path) -> list[Path]:
-    """Return the subfolders in order, at most twice as many as the memory holds."""
+    """Return the subfolders in order."""
     try:
-        with os.scandir(folder) as entries:
-            names = [entry.name for entry, _ in zip(entries, range(2 * MAX_DIFFERENCES), strict=False)]
+        names = os.listdir(folder)
     except OSError:
         return []
     found = (folder / name for name in sorted(names))

@@ -110,12 +110,15 @@ class Correlation:
     crosses_agents: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class Search:
     """The search of a composite rule among earlier events.
 
     `window` is the number of the event list that it reads; None stands for the list of all events. The rule matches
     when it finds more than `needed` earlier events. `needed` is the rule's `frequency` less two.
+
+    A rule with `<throttle>` `counts_alone`: it neither sets nor obeys the marks on counted events, and the event that
+    it takes still counts as one of its parent. So the match of one such rule never delays another.
     """
 
     window: int | None
@@ -123,6 +126,7 @@ class Search:
     timeframe_s: int
     pattern: Pattern | None
     correlation: Correlation
+    counts_alone: bool = False
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -153,6 +157,7 @@ class Rule:
     feeds: tuple[int, ...] = ()
     prefilter_id: int = NO_PREFILTER
     definition: bytes = b""
+    is_fallback: bool = False
 
 
 @dataclass(slots=True, eq=False)
@@ -183,9 +188,9 @@ class Program:
     decoders: DecoderForest = field(default_factory=DecoderForest)
     roots: list[RuleNode] = field(default_factory=list)
     rules: list[Rule] = field(default_factory=list)
-    windows: int = 0
+    windows: list[tuple[bytes, bytes]] = field(default_factory=list)
+    """The name of each list of counted events: a subject for operators, and a text that changes with its meaning."""
     prefilter: Prefilter | None = None
-    largest_frequency: int = 0
     log_alert_level: int = 3
     decoder_names: frozenset[bytes] = frozenset()
     lists: Mapping[str, Mapping[bytes, bytes]] = field(default_factory=dict)

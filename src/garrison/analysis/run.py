@@ -19,7 +19,8 @@ from garrison.analysis.decoders.fields import add_dynamic
 from garrison.analysis.decoders.header_forms import read_header
 from garrison.analysis.decoders.plugins import ENVELOPE
 from garrison.analysis.decoders.predecode import cut_header, program_key
-from garrison.analysis.event import FORWARDED, LOCAL_AGENT, Arrival, Event, Verdict
+from garrison.analysis.event import FORWARDED, FROM_NETWORK, LOCAL_AGENT, Arrival, Event, Verdict
+from garrison.analysis.memory_table import DEFAULT_BYTES
 from garrison.analysis.modules.dispatch import DECODERS as MODULES
 from garrison.analysis.modules.dispatch import Decode
 from garrison.analysis.modules.module_json import NoEvent, StateOnly
@@ -33,9 +34,6 @@ NOT_FOR_RULES: Final = frozenset("5u")
 
 ARCHIVED_ONLY: Final = frozenset("3")
 """Host information of very old agents: it is archived, and no rule reads it."""
-
-FROM_NETWORK: Final = "2"
-"""The queue of syslog senders without an agent; the location of their events is the sender's address."""
 
 REPLACED: Final = b"replaced_characters"
 """This field is added to events in which unreadable characters were replaced; its value is their number."""
@@ -57,7 +55,7 @@ class Analyzer:
         program: Program,
         *,
         host_name: bytes,
-        memory_size: int = 8192,
+        memory_bytes: int = DEFAULT_BYTES,
         is_log_test: bool = False,
         tries_all: bool = False,
         state: State | None = None,
@@ -68,7 +66,7 @@ class Analyzer:
         self._decoding = Decoding(program.decoders)
         self._scanner = program.prefilter.scanner() if program.prefilter and not tries_all else None
         self._sigma = SigmaMatcher(program.sigma, tries_all=tries_all) if program.sigma.rules else None
-        self.state = state or new_state(program, memory_size)
+        self.state = state or new_state(program, memory_bytes)
         self._fired = self.state.fired
         self._rules_by_id: dict[int, Rule] | None = None
 
@@ -280,7 +278,7 @@ class Analyzer:
             previous_log=walk.previous_log,
         )
         if is_recorded:
-            self.state.earlier.record(event, rule)
+            self.state.earlier.record(event, rule, walk.passed)
             verdict.is_recorded = True
             verdict.is_alert = info.is_logged
             verdict.is_mailed = info.is_mailed
@@ -371,7 +369,17 @@ class Decoded:
 class RuleWalk:
     """The search of one event through the rule tree."""
 
-    __slots__ = ("_analyzer", "_event", "_hits", "_name", "_node", "parent", "previous", "previous_log")
+    __slots__ = (
+        "_analyzer",
+        "_event",
+        "_hits",
+        "_name",
+        "_node",
+        "parent",
+        "passed",
+        "previous",
+        "previous_log",
+    )
 
     def __init__(
         self, analyzer: Analyzer, event: Event, node: DecoderNode | None, hits: set[int] | None
@@ -384,6 +392,8 @@ class RuleWalk:
         self.previous: dict[int, bytes] = {}
         self.previous_log: bytes | None = None
         self.parent: Rule | None = None
+        self.passed: tuple[Rule, ...] = ()
+        """The rules for which the event still counts, although a rule below them answers."""
 
     def check(self, node: RuleNode) -> Rule | None:
         """Return the matching rule at or below `node`; None if the conditions of `node` do not hold."""
@@ -407,6 +417,9 @@ class RuleWalk:
             if answer is not None:
                 if self.parent is None:
                     self.parent = rule
+                search = child.rule.search
+                if search is not None and search.counts_alone and rule.info.level > 0 and not rule.is_silent:
+                    self.passed += (rule,)
                 return answer
         if rule.is_silent:
             return None

@@ -1,23 +1,24 @@
 """The state of an analyzer between events, and its transfer to a new program. Pure.
 
-    state = new_state(program, memory_size)
-    state = transferred(state, old_program, new_program, memory_size)      after a change of the ruleset
+    state = new_state(program, memory_bytes)
+    state = transferred(state, old_program, new_program, memory_bytes)      after a change of the ruleset
 
-Rules are paired by id and equal text. The new rule keeps the old one's counter, its ignore time and the events that
-matched it, so a burst that began before a reload is still detected. If a rule changed or was removed, its events are no
-longer counted by id or group; only searches through their logs still find them. First-seen lines, kept logs and
-accumulated fields depend on decoders, hosts and rule ids, so they stay.
+Rules are paired by id and equal text. The new rule keeps the old one's counter and its ignore time. The table of the
+memory passes to the new state as it is, so a burst that began before a reload is still detected.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from garrison.analysis.memory import Accumulator, Differences, FirstSeenLines
+from garrison.analysis.memory_table import DEFAULT_BYTES, MemoryTable
+from garrison.analysis.modules.assessment_results import Results
 from garrison.analysis.modules.dispatch import ModuleMemory
 from garrison.analysis.program import Program, Rule
-from garrison.analysis.rules.throttle import ThrottleTable
+from garrison.analysis.rules.throttle import Throttles
+from garrison.analysis.sigma.correlation import CorrelationGroups
 from garrison.analysis.sigma.run import SigmaMemory
 from garrison.analysis.window import EarlierEvents
 
@@ -30,52 +31,48 @@ class State:
     at `hour_ends_at`.
     """
 
+    table: MemoryTable
     earlier: EarlierEvents
+    throttles: Throttles
+    first_seen: FirstSeenLines
+    differences: Differences
+    accumulator: Accumulator
+    modules: ModuleMemory
+    sigma: SigmaMemory
     fired: list[int]
     ignored_since: dict[int, int] = field(default_factory=dict)
-    first_seen: FirstSeenLines = field(default_factory=FirstSeenLines)
-    differences: Differences = field(default_factory=Differences)
-    accumulator: Accumulator = field(default_factory=Accumulator)
-    modules: ModuleMemory = field(default_factory=ModuleMemory)
-    sigma: SigmaMemory = field(default_factory=SigmaMemory)
-    throttles: ThrottleTable = field(default_factory=ThrottleTable)
     hour_ends_at: float = 0.0
     unfinished: int = 0
     """Events whose patterns were not fully searched, because they took too long."""
 
-    def __post_init__(self) -> None:
-        self.modules.results.seen = self.first_seen
-
     def forgotten(self) -> Mapping[str, int]:
         """Return how many entries of each kind were dropped to bound memory and time."""
         return {
-            "events": self.earlier.forgotten + self.sigma.groups.forgotten,
-            "first_seen": self.first_seen.forgotten,
-            "differences": self.differences.forgotten,
-            "accumulated": self.accumulator.forgotten,
+            **self.table.forgotten,
             "unfinished": self.unfinished,
             "modules": self.modules.forgotten,
             "undecoded": self.modules.refused,
         }
 
 
-def new_state(
-    program: Program,
-    memory_size: int,
-    *,
-    first_seen: FirstSeenLines | None = None,
-    differences: Differences | None = None,
-) -> State:
-    """Return the state of a new analyzer, with the stored memory of former runs."""
+def new_state(program: Program, memory_bytes: int = DEFAULT_BYTES) -> State:
+    """Return the state of a new analyzer, whose table holds at most `memory_bytes`."""
+    table = MemoryTable(memory_bytes)
+    first_seen = FirstSeenLines(table)
     return State(
-        earlier=EarlierEvents(program, memory_size),
+        table=table,
+        earlier=EarlierEvents(program, table),
+        throttles=_throttles(program, table),
+        first_seen=first_seen,
+        differences=Differences(table),
+        accumulator=Accumulator(table),
+        modules=ModuleMemory(Results(first_seen)),
+        sigma=SigmaMemory(CorrelationGroups(table)),
         fired=[0] * len(program.rules),
-        first_seen=first_seen or FirstSeenLines(),
-        differences=differences or Differences(),
     )
 
 
-def transferred(state: State, old: Program, new: Program, memory_size: int) -> State:
+def transferred(state: State, old: Program, new: Program, memory_bytes: int = DEFAULT_BYTES) -> State:
     """Return the state for program `new`. It takes over the parts of `state`, which must not be used any more."""
     successors = _successors(old.rules, new.rules)
     fired = [0] * len(new.rules)
@@ -84,19 +81,19 @@ def transferred(state: State, old: Program, new: Program, memory_size: int) -> S
         fired[rule.number] = state.fired[number]
         if number in state.ignored_since:
             ignored[rule.number] = state.ignored_since[number]
-    return State(
-        earlier=state.earlier.transferred(new, memory_size, lambda rule: successors.get(rule.number)),
+    table = state.table
+    table.max_bytes = memory_bytes
+    return replace(
+        state,
+        earlier=EarlierEvents(new, table),
+        throttles=_throttles(new, table),
         fired=fired,
         ignored_since=ignored,
-        first_seen=state.first_seen,
-        differences=state.differences,
-        accumulator=state.accumulator,
-        modules=state.modules,
-        sigma=state.sigma,
-        throttles=state.throttles,
-        hour_ends_at=state.hour_ends_at,
-        unfinished=state.unfinished,
     )
+
+
+def _throttles(program: Program, table: MemoryTable) -> Throttles:
+    return Throttles([rule.throttle for rule in program.rules if rule.throttle is not None], table)
 
 
 def _successors(old: Sequence[Rule], new: Sequence[Rule]) -> dict[int, Rule]:

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 
 from garrison.analysis.decoders.decode import DecodeAttempt, Decoding
 from garrison.analysis.event import Arrival, Event, Verdict
+from garrison.analysis.memory_table import DEFAULT_BYTES
 from garrison.analysis.patterns.languages import Pattern
 from garrison.analysis.patterns.work_limit import WORK_LIMIT
 from garrison.analysis.program import DecoderForest, DecoderNode, Program, Rule, RuleNode, Search, rule_paths
@@ -79,14 +80,14 @@ class TracingAnalyzer(Analyzer):
         program: Program,
         *,
         host_name: bytes,
-        memory_size: int = 8192,
+        memory_bytes: int = DEFAULT_BYTES,
         is_log_test: bool = False,
         state: State | None = None,
     ) -> None:
         super().__init__(
             program,
             host_name=host_name,
-            memory_size=memory_size,
+            memory_bytes=memory_bytes,
             is_log_test=is_log_test,
             tries_all=True,
             state=state,

@@ -1,154 +1,275 @@
-"""Bounded memory of earlier events for composite rules. Pure.
+"""The earlier events that composite rules count: a small window for each kind of search and key. Pure.
 
-Each recorded event enters the list of all events and the windows that its rule feeds. The list of all events is bounded
-by count and bytes. An event that leaves this list leaves the windows too.
-Source: spec/analysis.md 12.2, 13.3; spec/analysis-2-rules.md 5.1, 5.3.
+    key (agent, values of the `same_*` options)  ->  the newest events that a search can still need
+
+An event enters only the windows of rules that count it. A search reads no more events than its rule's `frequency`, so a
+window keeps no more. Other traffic therefore cannot push an event out before its `timeframe` ends. The reference differs:
+all its rules and agents share one list of `memory_size` events.
+Source: spec/analysis.md 12.2, 13.3; spec/analysis-2-rules.md 5.3 to 5.5.
 """
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Callable, Iterator
-from typing import Final
+from typing import Any, Final
 
-from garrison.analysis.correlation import CorrelationIndex, correlates
 from garrison.analysis.event import Event
+from garrison.analysis.memory_table import VALUE_BYTES, WINDOWS, Key, MemoryTable, Topic
 from garrison.analysis.program import Correlation, Program, Rule, Search
 
-DROPPED_AT_ONCE: Final = 10
-"""Dropped events when the list is full, fixed by the specification."""
 MAX_PREVIOUS: Final = 11
 """Earlier logs in one alert, fixed by the specification."""
-MIN_SIZE: Final = 2_048
-"""Smallest list. Halved: slow attacks are forgotten on small settings; doubled: small machines need more memory."""
-MAX_BYTES = 128 << 20
-"""Estimated memory of all events. Halved: long logs push out earlier events too soon; doubled: twice the memory."""
 
-_NO_FEEDS: tuple[int, ...] = ()
+WINDOW_BYTES: Final = 200
+SIGHTING_BYTES: Final = 210
+"""Memory of the objects around the data, measured by `benchmarks/detection_memory.py`."""
+
+Values = tuple[bytes | None, ...]
+"""The values that the `different_*` options of a search compare; None for a missing one, which differs from all."""
+
+_NO_VALUES: Final[Values] = ()
+
+
+class Sighting:
+    """An event as its windows share it. `at` is in whole seconds since 1970, and `mark` is that of `Event`."""
+
+    __slots__ = ("at", "log", "mark")
+
+    def __init__(self, at: int, log: bytes, mark: int) -> None:
+        self.at = at
+        self.log = log
+        self.mark = mark
+
+
+class Window:
+    """The events of one key, oldest first, each with its values. `size` is the estimated memory in bytes."""
+
+    __slots__ = ("events", "size")
+
+    def __init__(self, size: int) -> None:
+        self.events: list[tuple[Sighting, Values]] = []
+        self.size = size
+
+
+class WindowPlan:
+    """The windows that equal searches share. They keep `depth` events for `timeframe_s`, the most that a search needs."""
+
+    __slots__ = ("completed_by", "correlation", "depth", "search", "timeframe_s", "topic")
+
+    def __init__(self, topic: Topic, search: Search) -> None:
+        self.topic = topic
+        self.search = search
+        self.correlation = search.correlation
+        self.depth = 0
+        self.timeframe_s = 0
+        self.completed_by: Event | None = None  # this event ended a count, so it does not begin the next
+
+    def key(self, event: Event) -> Key | None:
+        """Return the key of the event's window; None if it lacks a value that must be equal."""
+        correlation = self.correlation
+        key: list[Any] = [self.topic, b"" if correlation.crosses_agents else event.agent_id]
+        if self.search.window is None:
+            key.append(event.category)
+        for name in correlation.same:
+            value = _static_value(event, name)
+            if value is None:
+                return None
+            key.append(value)
+        for field in correlation.same_fields:
+            value = event.by_name.get(field)
+            if value is None:
+                return None
+            key.append(value)
+        return tuple(key)
 
 
 class EarlierEvents:
-    """Earlier events of one analyzer: at most `memory_size` events (at least 2048) and `max_bytes`."""
+    """The windows of one program in `table`. Another program finds them there if it counts the same rules alike."""
 
-    def __init__(self, program: Program, memory_size: int, *, max_bytes: int = MAX_BYTES) -> None:
-        self._memory_size = max(MIN_SIZE, memory_size)
-        self._max_bytes = max_bytes
-        self._keep_s = max(0, program.largest_frequency - 2)
-        self._all: deque[tuple[Event, Rule | None, int]] = deque()
-        self._bytes = 0
-        self._indexes: dict[tuple[int | None, Correlation], CorrelationIndex] = {}
-        self._of_window: list[list[CorrelationIndex]] = [[] for _ in range(program.windows)]
-        self._of_all: list[CorrelationIndex] = []
+    def __init__(self, program: Program, table: MemoryTable) -> None:
+        self._table = table
+        self._plans: dict[Search, WindowPlan] = {}
+        self._of_window: list[list[WindowPlan]] = [[] for _ in program.windows]
+        self._of_all: list[tuple[WindowPlan, bool]] = []
+        self._last_event: Event | None = None
+        self._last_sighting: Sighting | None = None
+        by_topic: dict[Topic, WindowPlan] = {}
         for rule in program.rules:
-            if rule.search is not None:
-                self._file(rule.search)
-        self.forgotten = 0
+            search = rule.search
+            if search is None:
+                continue
+            topic = _topic(program, rule, search)
+            plan = by_topic.get(topic)
+            if plan is None:
+                plan = by_topic[topic] = WindowPlan(topic, search)
+                if search.window is None:
+                    self._of_all.append((plan, rule.is_fallback))
+                else:
+                    self._of_window[search.window].append(plan)
+            plan.depth = max(plan.depth, search.needed + 1)
+            plan.timeframe_s = max(plan.timeframe_s, search.timeframe_s)
+            self._plans[search] = plan
 
-    def _file(self, search: Search) -> None:
-        """Create the index for `search`; equal searches share one."""
-        key = (search.window, search.correlation)
-        if key not in self._indexes:
-            index = CorrelationIndex(search.correlation, by_category=search.window is None)
-            self._indexes[key] = index
-            (self._of_all if search.window is None else self._of_window[search.window]).append(index)
+    def record(self, event: Event, rule: Rule, parents: tuple[Rule, ...]) -> None:
+        """Put `event` into the windows that count `rule`, or one of the `parents` that a rule above them took it from."""
+        feeds = rule.feeds
+        for parent in parents:
+            feeds += tuple([window for window in parent.feeds if window not in feeds])
+        if not feeds and not self._of_all:
+            return
+        sighting = Sighting(int(event.at), event.full_log, event.mark)
+        self._last_event, self._last_sighting = event, sighting
+        for window in feeds:
+            for plan in self._of_window[window]:
+                self._add(plan, event, sighting)
+        for plan, is_fallback in self._of_all:
+            pattern = plan.search.pattern
+            if (is_fallback or not rule.is_fallback) and (pattern is None or pattern.test(event.log)):
+                self._add(plan, event, sighting)
 
-    def __len__(self) -> int:
-        return len(self._all)
-
-    def record(self, event: Event, rule: Rule | None) -> None:
-        """Remember `event`, which matched `rule`, for later composite rules. None: no rule counts it by id or group."""
-        for window in rule.feeds if rule is not None else _NO_FEEDS:
-            for index in self._of_window[window]:
-                index.add(event)
-        for index in self._of_all:
-            index.add(event)
-        weight = _weight(event)
-        self._all.append((event, rule, weight))
-        self._bytes += weight
-        if len(self._all) > self._memory_size:
-            self._shrink(int(event.at))
-        while self._bytes > self._max_bytes and len(self._all) > 1:
-            self._drop()
-
-    def _shrink(self, now: int) -> None:
-        """Drop the ten oldest events, and all events older than the largest frequency taken as seconds.
-
-        The second condition mixes units, but the specification demands it.
-        """
-        for _ in range(DROPPED_AT_ONCE):
-            self._drop()
-        while len(self._all) > 1 and now - int(self._all[0][0].at) > self._keep_s:
-            self._drop()
-
-    def _drop(self) -> None:
-        event, rule, weight = self._all.popleft()
-        self._bytes -= weight
-        self.forgotten += 1
-        for window in rule.feeds if rule is not None else _NO_FEEDS:
-            for index in self._of_window[window]:
-                index.drop(event)
-        for index in self._of_all:
-            index.drop(event)
-
-    def transferred(
-        self, program: Program, memory_size: int, successor: Callable[[Rule], Rule | None]
-    ) -> EarlierEvents:
-        """Return the events for another program. `successor` returns the new rule that replaces an old one."""
-        new = EarlierEvents(program, memory_size, max_bytes=self._max_bytes)
-        for event, rule, _ in self._all:
-            new.record(event, successor(rule) if rule is not None else None)
-        new.forgotten += self.forgotten
-        return new
+    def _add(self, plan: WindowPlan, event: Event, sighting: Sighting) -> None:
+        key = plan.key(event)
+        if key is None or event is plan.completed_by:
+            return
+        window: Window | None = self._table.get(key)
+        if window is None:
+            window = Window(WINDOW_BYTES + sum([VALUE_BYTES + len(value) for value in key[1:]]))
+        events, values = window.events, _differing_values(plan.correlation, event)
+        events.append((sighting, values))
+        window.size += _size(sighting, values)
+        earliest = sighting.at - plan.timeframe_s
+        while events[0][0].at < earliest or (not values and len(events) > plan.depth):
+            window.size -= _size(*events.pop(0))
+        if values and len(events) % (2 * plan.depth) == 0:
+            _drop_unreachable(window, plan.depth)
+        self._table.put(key, window, event.sender(), window.size, event.at, event.at + plan.timeframe_s + 1)
 
     def search(self, search: Search, level: int, event: Event, previous: dict[int, bytes]) -> bool:
         """Return True if enough earlier events correlate; `previous` then gets their logs, the newest at 0.
 
         The newest counted event and this one are marked with `level`, so that the next count begins after them.
+        A search that counts alone empties its window instead.
         """
-        count = 0
-        newest: Event | None = None
-        for each in self._correlated(search, level, event):
-            decides = count >= search.needed
-            if count < MAX_PREVIOUS and not (decides and search.window is None):
-                previous.setdefault(count, each.full_log)
-            if not decides:
-                count += 1
-                newest = newest or each
-                continue
+        counted = self._correlated(search, level, event)
+        if len(counted) <= search.needed:
+            previous.clear()
+            return False
+        shown = search.needed if search.window is None else search.needed + 1
+        for place in range(min(shown, MAX_PREVIOUS)):
+            previous.setdefault(place, counted[place].log)
+        if not search.counts_alone:
             event.mark = level
-            if newest is not None:
-                newest.mark = level
-            return True
-        previous.clear()
-        return False
+            if search.needed:
+                counted[0].mark = level
+        elif search.needed:
+            plan = self._plans[search]
+            plan.completed_by = event
+            self._table.remove(plan.key(event) or ())
+        return True
 
     def count_correlated(self, search: Search, level: int, event: Event) -> int:
-        """Return how many earlier events `search` would count for `event`, without marking them."""
-        return sum(each is not event for each in self._correlated(search, level, event))
+        """Return how many earlier events `search` would count for `event`, at most the needed ones. Mark none."""
+        own = self._last_sighting if event is self._last_event else None
+        return len([sighting for sighting in self._correlated(search, level, event) if sighting is not own])
 
-    def _correlated(self, search: Search, level: int, event: Event) -> Iterator[Event]:
-        """Yield the correlating events, newest first, up to one that a rule of this level has already counted."""
-        now = int(event.at)
-        correlation = search.correlation
-        pattern = search.pattern if search.window is None else None
-        for each in self._indexes[search.window, correlation].newest_first(event):
-            if now - int(each.at) > search.timeframe_s:
-                return
-            if pattern is not None and not pattern.test(each.log):
+    def _correlated(self, search: Search, level: int, event: Event) -> list[Sighting]:
+        """Return the correlating events, newest first, up to one that a rule of this level has already counted."""
+        counted: list[Sighting] = []
+        key = self._plans[search].key(event)
+        window: Window | None = None if key is None else self._table.get(key)
+        if window is None:
+            return counted
+        earliest, mine = int(event.at) - search.timeframe_s, _differing_values(search.correlation, event)
+        for sighting, values in reversed(window.events):
+            if sighting.at < earliest:
+                break
+            if mine and not _differ(mine, values):
                 continue
-            if not correlates(correlation, each, event):
-                continue
-            if each.mark >= level:
-                return
-            yield each
+            if sighting.mark >= level and not search.counts_alone:
+                break
+            counted.append(sighting)
+            if len(counted) > search.needed:
+                break
+        return counted
 
 
-def _weight(event: Event) -> int:
-    """Estimate the memory of an event in bytes: its log in three copies, its fields, and the objects around them.
+def _topic(program: Program, rule: Rule, search: Search) -> Topic:
+    if search.window is not None:
+        subject, detail = program.windows[search.window]
+    else:
+        subject, detail = b"rule %d" % rule.info.id, b"" if search.pattern is None else search.pattern.source
+    if search.counts_alone:
+        subject = b"rule %d" % rule.info.id
+        detail += b" alone"
+    return WINDOWS, subject, detail + repr(search.correlation).encode()
 
-    Fields are counted on their own, because a log of a few kilobytes may have hundreds of long field names.
+
+def _static_value(event: Event, name: str) -> bytes | None:
+    return event.location if name == "location" else event.static.get(name)
+
+
+def _differing_values(correlation: Correlation, event: Event) -> Values:
+    if not correlation.different and not correlation.different_fields:
+        return _NO_VALUES
+    values = [_static_value(event, name) for name in correlation.different]
+    if correlation.different_fields:
+        values += [event.by_name.get(field) for field in correlation.different_fields]
+        values.append(None if event.dynamic else b"")  # two events without any dynamic field do not differ
+    return tuple(values)
+
+
+def _differ(mine: Values, others: Values) -> bool:
+    return all(value is None or value != others[place] for place, value in enumerate(mine))
+
+
+def _size(sighting: Sighting, values: Values) -> int:
+    """Estimate the memory of one event in a window. Each window counts the log, although they share it."""
+    size = SIGHTING_BYTES + len(sighting.log)
+    for value in values:
+        size += VALUE_BYTES + (0 if value is None else len(value))
+    return size
+
+
+def _drop_unreachable(window: Window, depth: int) -> None:
+    """Remove the events that no search reaches, because it would always count `depth` newer ones first.
+
+    A search skips the events that share a value with the present one. To count an event, it must differ from it in all
+    values. At worst, it then skips the newer events with the most frequent other value of each field.
     """
-    weight = 3 * len(event.full_log) + 1_000
-    for name, value in event.dynamic:
-        weight += 250 + len(name) + len(value)
-    return weight
+    kept: list[tuple[Sighting, Values]] = []
+    equals: dict[Values, int] = {}
+    fields = [_ValueCounts() for _ in window.events[0][1]]
+    for sighting, values in reversed(window.events):
+        skipped = sum([counts.most_besides(values[place]) for place, counts in enumerate(fields)])
+        if equals.get(values, 0) >= depth or len(kept) - skipped >= depth:
+            window.size -= _size(sighting, values)
+            continue
+        kept.append((sighting, values))
+        equals[values] = equals.get(values, 0) + 1
+        for place, counts in enumerate(fields):
+            counts.add(values[place])
+    kept.reverse()
+    window.events = kept
+
+
+class _ValueCounts:
+    """Counts the values of one field, and knows the two highest counts."""
+
+    def __init__(self) -> None:
+        self._counts: dict[bytes, int] = {}
+        self._leader: bytes | None = None
+        self._first = 0
+        self._second = 0
+
+    def add(self, value: bytes | None) -> None:
+        if value is None:
+            return
+        count = self._counts[value] = self._counts.get(value, 0) + 1
+        if value == self._leader:
+            self._first = count
+        elif count > self._first:
+            self._leader, self._first, self._second = value, count, self._first
+        else:
+            self._second = max(self._second, count)
+
+    def most_besides(self, value: bytes | None) -> int:
+        return self._second if value == self._leader else self._first

@@ -50,6 +50,7 @@ TABLE: dict[str, tuple[str, int, int]] = {
     "analysisd.show_hidden_labels": ("analysisd_show_hidden_labels", 0, 1),
     "analysisd.log_fw": ("analysisd_log_fw", 0, 1),
     "garrison.low_disk_mb": ("garrison_low_disk_mb", 0, 1048576),
+    "garrison.detection_memory_mb": ("garrison_detection_memory_mb", 1, 1048576),
     "garrison.admit_per_s": ("garrison_admit_per_s", 0, 100000),
     "garrison.most_agents": ("garrison_max_agents", 0, 1000000),
     "garrison.event_journal": ("garrison_event_journal", 0, 3),

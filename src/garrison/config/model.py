@@ -132,7 +132,6 @@ class GlobalConfig:
     """Layout of alerts.log, with tokens such as `$RULEID`; None for the standard layout."""
     logall: bool = False
     logall_json: bool = False
-    memory_size: int = 8192
     agents_disconnection_time_s: int = 900
     agents_disconnection_alert_time_s: int = 0
     rotate_interval_s: int = 0
@@ -312,6 +311,9 @@ class InternalOptions:
     garrison_low_disk_mb: int = 64
     """A node with less free space under logs/ takes no agents (ours); 0 disables the check. Half of it risks a full disk
     sooner; twice as much refuses agents earlier."""
+    garrison_detection_memory_mb: int = 256
+    """The memory of all counts, throttles, first-seen lines and stored logs (ours). When it is full, the senders with
+    the largest shares lose their oldest entries, and the status names them."""
     garrison_admit_per_s: int = 250
     """New agents that a node admits in a second (ours); 0: no limit. Half as many take twice as long after a restart;
     twice as many load the node more."""

@@ -22,7 +22,7 @@ def make_jobs(node: Node) -> NodeJobs:
             ruleset=read_ruleset(node.home),
             logs=str(node.home.logs),
             host_name=node.host_name,
-            memory_size=node.config.global_.memory_size,
+            memory_bytes=node.config.internal.garrison_detection_memory_mb << 20,
         )
 
     def nodes() -> list[str]:

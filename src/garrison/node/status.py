@@ -185,6 +185,7 @@ class NodeStatus:
         waiting = node.agents.waiting() if node.agents is not None else 0
         faults = [
             node.analysis.ruleset_reloader.fault,
+            *node.analysis.ruleset_reloader.problems(node.clock.now().timestamp()),
             node.analysis.outputs.reason(),
             *(f"no agents are taken: {reason.value}" for reason in self._closed()),
             f"{waiting} agents wait for admission (garrison.admit_per_s)" if waiting else "",

@@ -9,6 +9,7 @@ memory that the new analyzer gets. The part that survives a restart is written o
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable, Mapping
 
 from garrison.analysis.memory_store import MemoryStore
@@ -23,12 +24,15 @@ from garrison.ground.log import ProgramAdapter
 from garrison.ground.tasks import Stop, every
 from garrison.hosts.former_load import StoredStates
 from garrison.hosts.schema import store_path
+from garrison.pipeline.gaps import cut_problems
 from garrison.pipeline.ruleset_store import LAST_GOOD, RulesetStore
 
 log = ProgramAdapter(__name__, "wazuh-analysisd")
 
 SAVE_EVERY_S = 1.0
 """Halving it writes twice as often; doubling it forgets more when the process is killed."""
+LOG_CUTS_EVERY_S = 60.0
+"""The log names the senders that lost memory at most this often."""
 
 
 class RulesetReloader:
@@ -43,18 +47,16 @@ class RulesetReloader:
         self._wake = asyncio.Event()
         self._memory_fault = ""
         self.program = self._ruleset.first(config)
-        first_seen, differences = self._memory.load()
-        state = new_state(
-            self.program, config.global_.memory_size, first_seen=first_seen, differences=differences
-        )
+        state = new_state(self.program, _memory_bytes(config))
+        self._memory.load(state, time.time())
+        self._logged_cut_at = self._next_log_at = 0.0
         state.modules.former = StoredStates(store_path(home.root))
         self.analyzer = self._made(self.program, state)
         self.swap: Callable[[Analyzer], None] = lambda analyzer: None
         log.info("Ruleset loaded: %d rules; the analysis is %s", self.program.rule_count, build_form())
 
     def _made(self, program: Program, state: State) -> Analyzer:
-        size = self._config.global_.memory_size
-        return Analyzer(program, host_name=self._host_name, memory_size=size, state=state)
+        return Analyzer(program, host_name=self._host_name, state=state)
 
     @property
     def fault(self) -> str:
@@ -79,6 +81,10 @@ class RulesetReloader:
     def forgotten(self) -> Mapping[str, int]:
         """Number of entries that the full memory dropped, by kind."""
         return self.analyzer.state.forgotten()
+
+    def problems(self, at: float) -> tuple[str, ...]:
+        """Return the gaps in detection, each as "fault: remedy". `at` is the time in seconds since 1970."""
+        return tuple(cut_problems(self.analyzer.state.table.cuts(), at))
 
     # -- reloading
 
@@ -109,8 +115,7 @@ class RulesetReloader:
                 log.error("The ruleset on disk is not used; the one that was loaded before stays in use")
                 return False
             self._config = config
-            size = config.global_.memory_size
-            state = transferred(self.analyzer.state, self.program, program, size)
+            state = transferred(self.analyzer.state, self.program, program, _memory_bytes(config))
             self.program = program
             self.analyzer = self._made(program, state)
             self.swap(self.analyzer)
@@ -121,8 +126,22 @@ class RulesetReloader:
 
     async def keep(self, clock: Clock, stop: Stop) -> None:
         """Saves new memory until `stop`, and once more at the end."""
-        await every(clock, SAVE_EVERY_S, self.save, stop, name="memory")
+
+        async def save_and_report() -> None:
+            self._log_cuts(clock.monotonic())
+            await self.save()
+
+        await every(clock, SAVE_EVERY_S, save_and_report, stop, name="memory")
         await self.save()
+
+    def _log_cuts(self, now: float) -> None:
+        if now < self._next_log_at:
+            return
+        cuts = [cut for cut in self.analyzer.state.table.cuts() if cut.at > self._logged_cut_at]
+        if cuts:
+            self._logged_cut_at, self._next_log_at = max(cut.at for cut in cuts), now + LOG_CUTS_EVERY_S
+            for problem in cut_problems(cuts, self._logged_cut_at):
+                log.warning("%s", problem)
 
     async def save(self) -> None:
         """Saves new memory. The first failure is logged."""
@@ -142,3 +161,7 @@ class RulesetReloader:
             self._memory_fault = f"the memory of the analysis cannot be written: {error}"
         else:
             self._memory_fault = ""
+
+
+def _memory_bytes(config: ManagerConfig) -> int:
+    return config.internal.garrison_detection_memory_mb << 20

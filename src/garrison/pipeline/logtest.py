@@ -32,6 +32,8 @@ MAX_REQUEST_BYTES = 65_535
 MAX_MESSAGES = 50
 """Halved, an author sees fewer faults at once; doubled, the first fault is harder to find."""
 TOKEN_CHARACTERS = 8
+SESSION_BYTES = 8 << 20
+"""The memory of detection of one session: about 10,000 counted keys."""
 
 NOT_JSON, BAD_FIELD, UNKNOWN_COMMAND, BAD_TOKEN, TOO_LONG = 1, 2, 3, 4, 5
 
@@ -233,7 +235,9 @@ class LogTestSessions:
     def open(self, token: str, program: Program, warnings: Iterable[str], now: float) -> LogTestSession:
         """Opens a session. `token` has 8 hexadecimal characters, and the first reply contains `warnings`."""
         assert len(token) == TOKEN_CHARACTERS and _HEX.issuperset(token)
-        analyzer = TracingAnalyzer(program, host_name=self._host_name, is_log_test=True)
+        analyzer = TracingAnalyzer(
+            program, host_name=self._host_name, is_log_test=True, memory_bytes=SESSION_BYTES
+        )
         messages = [
             *warnings,
             f"INFO: (7202): Session initialized with token '{token}'",
@@ -273,7 +277,9 @@ class LogTestSessions:
 
     def analyze_once(self, program: Program) -> Callable[[Process, float], dict[str, Any]]:
         """Returns a function that analyzes logs in a private session, each at seconds since 1970."""
-        analyzer = TracingAnalyzer(program, host_name=self._host_name, is_log_test=True)
+        analyzer = TracingAnalyzer(
+            program, host_name=self._host_name, is_log_test=True, memory_bytes=SESSION_BYTES
+        )
         session = LogTestSession("", analyzer, 0.0)
         return lambda request, at: self._reply(session, request, at)
 

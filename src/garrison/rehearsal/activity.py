@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
+from garrison.analysis.event import FROM_NETWORK
 from garrison.analysis.program import Program
-from garrison.analysis.run import FROM_NETWORK
 from garrison.ground.log import printable
 from garrison.rehearsal.idle_rules import rule_positions
 from garrison.rehearsal.period import ReplayPeriod

@@ -88,7 +88,7 @@ class ProcessOrder(JobValue, frozen=True, kw_only=True):
     ruleset: Source
     logs: str
     host_name: str
-    memory_size: int
+    memory_bytes: int
 
 
 def describe_task(task: JobTask) -> tuple[JobKind, str]:

@@ -105,7 +105,7 @@ class HistoryJob:
                 with_files(given.ruleset, task.files),
                 since=since,
                 host_name=given.host_name.encode(),
-                memory_size=given.memory_size,
+                memory_bytes=given.memory_bytes,
             )
         with self._history("events", max(0.0, since - replay.warm_up_s), since) as reader:
             for batch in self._batches(reader.arrivals(self._agents)):

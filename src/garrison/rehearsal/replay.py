@@ -41,11 +41,11 @@ class RulesetReplay:
     """
 
     def __init__(
-        self, present: Source, changed: Source, *, since: float, host_name: bytes, memory_size: int
+        self, present: Source, changed: Source, *, since: float, host_name: bytes, memory_bytes: int
     ) -> None:
         old, new = compile_pair(present, changed)
-        self._old = Analyzer(old, host_name=host_name, memory_size=memory_size)
-        self._new = Analyzer(new, host_name=host_name, memory_size=memory_size)
+        self._old = Analyzer(old, host_name=host_name, memory_bytes=memory_bytes)
+        self._new = Analyzer(new, host_name=host_name, memory_bytes=memory_bytes)
         self._tracer = TracingAnalyzer(new, host_name=host_name)
         self._since = since
         self._rules = _compared_rules(_rule_texts(old, present), _rule_texts(new, changed))
@@ -76,6 +76,10 @@ class RulesetReplay:
         notes = [str(fault) for fault in self._new.program.warnings if fault not in known]
         if slow := self._new.state.unfinished:
             notes.insert(0, f"{slow} events took too long: some of their patterns counted as not matching")
+        if cut := sum(sum(analyzer.state.table.forgotten.values()) for analyzer in (self._old, self._new)):
+            notes.insert(
+                0, f"The memory of detection dropped {cut} entries: rules that count may have missed alerts"
+            )
         return notes
 
     def feed(self, arrivals: Sequence[Arrival]) -> None:

@@ -355,6 +355,7 @@ class AnalyzerFigures(Message, frozen=True):
     fault: str
     faults: tuple[str, ...]
     dropped_responses: Count = 0
+    problems: tuple[str, ...] = ()
 
 
 class WatchAlerts(Message, frozen=True):

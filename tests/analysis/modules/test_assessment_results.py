@@ -6,7 +6,8 @@ import json
 from typing import Any
 
 from garrison.analysis.event import Arrival
-from garrison.analysis.memory import FirstSeenLines
+from garrison.analysis.memory import FirstSeenLines, SeenLine
+from garrison.analysis.memory_table import MemoryTable
 from garrison.analysis.modules.assessment_results import DumpRequest, Results
 from garrison.analysis.run import Analyzer
 from garrison.analysis.state import new_state
@@ -17,9 +18,10 @@ from tests.support.reference import full_program, vectors
 class Manager:
     """Analyzes the agent's recorded messages, and collects alerts and requests."""
 
-    def __init__(self, seen: FirstSeenLines | None = None) -> None:
+    def __init__(self, seen: list[SeenLine] | None = None) -> None:
         program = full_program()
-        self.state = new_state(program, 100, first_seen=seen)
+        self.state = new_state(program)
+        self.state.first_seen.restore(seen or [], 0.0)
         self._analyzer = Analyzer(program, host_name=b"manager", state=self.state)
         self.alerts: list[int] = []
         self.requests: list[str] = []
@@ -64,7 +66,7 @@ def test_a_manager_that_was_restarted_learns_the_results_without_alerts() -> Non
     for at, text, _ in scan:
         first.hear(text, at)
     assert first.alerts == [19008, 19007, 19009]
-    again = Manager(FirstSeenLines(first.state.first_seen.all_lines()))
+    again = Manager(first.state.first_seen.all_lines())
     for at, text, _ in scan:
         again.hear(text, at)
     assert (again.alerts, again.requests) == ([], ["#!-sca-dump:demo_other:0"])
@@ -74,7 +76,7 @@ def test_a_manager_that_was_restarted_learns_the_results_without_alerts() -> Non
 
 
 def test_requests_are_bounded() -> None:
-    results = Results()
+    results = Results(FirstSeenLines(MemoryTable()))
     for at in range(0, 3_600, 60):
         results.summary(b"001", "cis", ("hash", "file"), True, float(at))
     assert results.take_requests() == [DumpRequest("001", "cis", True)] * 3
@@ -84,7 +86,7 @@ def test_requests_are_bounded() -> None:
 
 
 def test_results_of_checks_and_policies_that_are_gone_are_forgotten() -> None:
-    results = Results()
+    results = Results(FirstSeenLines(MemoryTable()))
     for check, scan in (("1", "7"), ("2", "8"), ("3", "8")):
         assert results.check(b"001", "cis", check, "passed", scan) == (True, None)
     results.end_dump(b"001", "cis", "8", 0.0)

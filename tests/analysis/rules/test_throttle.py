@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.analysis.rules.throttle import COUNT_FIELD, ThrottleTable
+from garrison.analysis.rules.throttle import COUNT_FIELD
 from garrison.analysis.state import transferred
 from tests.analysis.lab import Lab, child, told
 
@@ -94,9 +94,8 @@ def test_a_rule_that_opens_no_series_only_joins_one() -> None:
 
 def test_a_series_survives_a_reload_but_not_a_full_table() -> None:
     lab = Lab(RULES)
-    lab.analyzer.state.throttles = ThrottleTable(max_series=1)
     lab.analyze(log())
-    lab.analyzer.state = transferred(lab.analyzer.state, lab.program, lab.program, 8_192)
+    lab.analyzer.state = transferred(lab.analyzer.state, lab.program, lab.program, 2_000)
     assert alerts(lab, log(), log(address="b"), log()) == [False, True, True]
 
 

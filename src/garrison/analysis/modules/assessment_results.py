@@ -82,11 +82,11 @@ class FormerStates(Protocol):
 class Results:
     """The policies of all agents; bounded, the oldest are dropped first."""
 
-    def __init__(self, seen: FirstSeenLines | None = None) -> None:
+    def __init__(self, seen: FirstSeenLines) -> None:
         self._policies: OrderedDict[tuple[bytes, str], AssessedPolicy] = OrderedDict()
         self._count = 0
         self._requests: deque[DumpRequest] = deque(maxlen=MAX_REQUESTS)
-        self.seen = seen or FirstSeenLines()
+        self.seen = seen
         self.forgotten = 0
 
     def take_requests(self) -> list[DumpRequest]:
@@ -133,7 +133,7 @@ class Results:
         policy = self._policy(agent, policy_id)
         before, is_new_file = policy.hash, policy.file_hash not in ("", hashes[1])
         policy.hash, policy.file_hash = (each[:MAX_TEXT_BYTES] for each in hashes)
-        if not is_new_file and self._is_settled(agent, policy_id, policy):
+        if not is_new_file and self._is_settled(agent, policy_id, policy, at):
             return before
         policy.is_silent = not policy.results and self.seen.knows(_line(agent, policy_id, policy))
         self._request(agent, policy_id, policy, (is_first or is_new_file) and not policy.is_silent, at)
@@ -147,7 +147,7 @@ class Results:
             del policy.results[check]
         self._count -= len(gone)
         policy.is_silent = False
-        if policy.hash and not self._is_settled(agent, policy_id, policy):
+        if policy.hash and not self._is_settled(agent, policy_id, policy, at):
             if policy.requests < MAX_QUICK_REQUESTS:
                 policy.next_request_at = 0.0
             self._request(agent, policy_id, policy, False, at)
@@ -171,12 +171,12 @@ class Results:
             self._count -= len(oldest.results)
             self.forgotten += 1
 
-    def _is_settled(self, agent: bytes, policy_id: str, policy: AssessedPolicy) -> bool:
+    def _is_settled(self, agent: bytes, policy_id: str, policy: AssessedPolicy, at: float) -> bool:
         """Return True if the results equal the agent's; this state is then remembered over a restart."""
         if policy.digest() != policy.hash:
             return False
         policy.requests, policy.next_request_at = 0, 0.0
-        self.seen.add(_line(agent, policy_id, policy))
+        self.seen.add(_line(agent, policy_id, policy), agent, at)
         return True
 
     def _request(

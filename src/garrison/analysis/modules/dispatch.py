@@ -61,7 +61,7 @@ class ModuleMemory:
     `refused` counts the messages that a decoder could not read; `refusal` describes the last one, for the log.
     """
 
-    results: Results = field(default_factory=Results)
+    results: Results
     rootcheck: KnownTexts = field(default_factory=KnownTexts)
     former: FormerStates | None = None
     refused: int = 0

@@ -87,6 +87,7 @@ class RuleBuilder:
             needed=max(0, (text.frequency or 2) - 2),
             timeframe_s=self._timeframe_s(text),
             pattern=text.matched_regex,
+            counts_alone=text.throttle is not None,
             correlation=Correlation(
                 same=tuple(sorted(text.same)),
                 different=tuple(sorted(text.different)),

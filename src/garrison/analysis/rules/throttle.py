@@ -11,20 +11,20 @@ Source: docs/decisions/031-rules-for-current-software.md.
 
 from __future__ import annotations
 
-from collections import OrderedDict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
 from garrison.analysis.decoders.fields import add_dynamic
 from garrison.analysis.event import Event
+from garrison.analysis.memory_table import THROTTLES, VALUE_BYTES, MemoryTable, Topic
 
 COUNT_FIELD: Final = b"throttle.count"
 """The number of events in the series so far. Every event but the first has this field."""
 FIRST_REMINDER: Final = 1_000
 """Events before the first reminder. Halved: short attacks alert once more; doubled: a flood looks small."""
-MAX_SERIES: Final = 20_000
-"""Open series. Halved: attacks from many addresses raise their first alerts again; doubled: twice the memory."""
+SERIES_BYTES: Final = 130
+"""Memory of one series without its key."""
 MAX_KEY_BYTES: Final = 1_024
 """Events with longer values always alert. Halved: long paths are not throttled; doubled: twice the memory."""
 
@@ -92,42 +92,48 @@ class AlertSeries:
         return True
 
 
-class ThrottleTable:
-    """The open series of one analyzer. A full table drops the oldest series, whose next event then alerts again."""
+class Throttles:
+    """The open series of these `options` in `table`. The next event of a series that was cut alerts again."""
 
-    def __init__(self, max_series: int = MAX_SERIES) -> None:
-        self._max_series = max_series
-        self._open: OrderedDict[tuple[bytes, ...], AlertSeries] = OrderedDict()
+    def __init__(self, options: Iterable[ThrottleOption], table: MemoryTable) -> None:
+        self._table = table
+        self._topics: dict[bytes, Topic] = {}
+        self._lifetimes_s: dict[bytes, int] = {}
+        for option in options:
+            for name in (option.series, option.joins):
+                self._topics[name] = (THROTTLES, name, b"")
+                self._lifetimes_s[name] = max(self._lifetimes_s.get(name, 0), option.timeframe_s)
 
     def admits(self, option: ThrottleOption, event: Event, level: int) -> bool:
         """Return True if the event raises an alert, and add COUNT_FIELD to it. Events that lack a field always alert."""
-        key = _series_key(option, event)
-        if key is None:
+        values = _series_values(option, event)
+        if values is None:
             return True
         if option.joins:
-            joined = self._open.get((option.joins, *key[1:]))
+            joined: AlertSeries | None = self._table.get((self._topics[option.joins], *values))
             if joined is not None and joined.level >= level and joined.is_open(event.at, option.timeframe_s):
                 joined.count += 1
                 add_dynamic(event, COUNT_FIELD, b"%d" % joined.count)
                 return False
-        series = self._open.get(key)
+        key = (self._topics[option.series], *values)
+        series: AlertSeries | None = self._table.get(key)
+        is_admitted = True
         if series is not None and series.is_open(event.at, option.timeframe_s):
             is_admitted = series.add(level, event.at, option.timeframe_s)
-            if is_admitted:
-                self._open.move_to_end(key)
             add_dynamic(event, COUNT_FIELD, b"%d" % series.count)
-            return is_admitted
-        if option.opens:
-            self._open[key] = AlertSeries(event.at, level)
-            self._open.move_to_end(key)
-            if len(self._open) > self._max_series:
-                self._open.popitem(last=False)
-        return True
+        elif option.opens:
+            series = AlertSeries(event.at, level)
+        else:
+            return True
+        size = SERIES_BYTES + VALUE_BYTES * len(values) + sum(map(len, values))
+        expires_at = series.seen_at + self._lifetimes_s[option.series]
+        self._table.put(key, series, event.sender(), size, event.at, expires_at)
+        return is_admitted
 
 
-def _series_key(option: ThrottleOption, event: Event) -> tuple[bytes, ...] | None:
+def _series_values(option: ThrottleOption, event: Event) -> list[bytes] | None:
     host = event.header_host or event.hostname  # one agent may read the logs of many hosts
-    parts = [option.series, event.agent_id, host]
+    parts = [event.agent_id, host]
     size = len(host)
     for value_of in option.values:
         value = value_of(event)
@@ -140,4 +146,4 @@ def _series_key(option: ThrottleOption, event: Event) -> tuple[bytes, ...] | Non
         if value:
             parts.append(b"%d=%s" % (place, value))
             size += len(value)
-    return tuple(parts) if size <= MAX_KEY_BYTES else None
+    return parts if size <= MAX_KEY_BYTES else None

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Container, Iterable, Mapping
+from hashlib import blake2b
 from itertools import islice
 from operator import itemgetter
 
@@ -48,7 +49,7 @@ class TreeBuilder:
         self._feeds: dict[int, list[int]] = {}
         self._sid_windows: dict[int, int] = {}
         self._searched: dict[int, int | None] = {}
-        self._windows = 0
+        self._windows: list[tuple[bytes, bytes]] = []
         self._broken: set[int] = set()
         self.rules: list[Rule] = []
 
@@ -67,8 +68,8 @@ class TreeBuilder:
         return self._by_id
 
     @property
-    def windows(self) -> int:
-        """The number of event lists that composite rules read."""
+    def windows(self) -> list[tuple[bytes, bytes]]:
+        """The names of the event lists that composite rules read; complete after `link`."""
         return self._windows
 
     def add(self, text: RuleText, report: FaultReport) -> None:
@@ -231,7 +232,7 @@ class TreeBuilder:
         if text.matched_sid is not None:
             window = self._window_of(text.matched_sid)
         elif text.matched_group is not None:
-            window = self._new_window()
+            window = self._new_window(text.id, b"group " + text.matched_group)
             fits = osmatch.compile_match(text.matched_group).test
             for each in self.rules:
                 if fits(each.info.groups):
@@ -243,13 +244,13 @@ class TreeBuilder:
     def _window_of(self, sid: int) -> int | None:
         if sid not in self._sid_windows:
             if sid not in self._by_id:
-                return self._new_window()
-            self._sid_windows[sid] = self._new_window()
+                return self._new_window(sid, b"missing")
+            self._sid_windows[sid] = self._new_window(sid, b"")
         return self._sid_windows[sid]
 
-    def _new_window(self) -> int:
-        self._windows += 1
-        return self._windows - 1
+    def _new_window(self, rule_id: int, detail: bytes) -> int:
+        self._windows.append((b"rule %d" % rule_id, detail))
+        return len(self._windows) - 1
 
     # -- overwriting --------------------------------------------------------------------------------------------------
 
@@ -283,3 +284,5 @@ class TreeBuilder:
         for rule in self.rules:
             own = self._sid_windows.get(rule.info.id)
             rule.feeds = (own,) if own is not None else tuple(self._feeds[rule.number])
+            if own is not None:  # events of a changed rule no longer count
+                self._windows[own] = (self._windows[own][0], blake2b(rule.definition, digest_size=8).digest())

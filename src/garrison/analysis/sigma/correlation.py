@@ -6,31 +6,30 @@ unless its rule changed. A group starts again after each alert. Source: the Sigm
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Mapping
 from hashlib import blake2b
 
+from garrison.analysis.event import Event
+from garrison.analysis.memory_table import SIGMA_GROUPS, MemoryTable
 from garrison.analysis.sigma.model import CorrelationLogic
 from garrison.analysis.sigma.record import SEPARATOR, SigmaRecord, field_key
 
-MAX_ENTRIES = 100_000
-"""Entries of all groups; idle groups go first. Halved: slow attacks are forgotten sooner; doubled: 60 MB more."""
+GROUP_BYTES, ENTRY_BYTES = 450, 120
+"""Memory of an empty group with its key, and of each entry."""
 
 _Entries = dict[int | bytes, float]
 """The time of each counted event, value or rule, the oldest first; for a sequence, its start by the step reached."""
 
 
 class CorrelationGroups:
-    """The groups of all correlations. `forgotten` counts those that were dropped before their time span ended."""
+    """The groups of all correlations, in `table`."""
 
-    def __init__(self, max_entries: int = MAX_ENTRIES) -> None:
-        self._groups: OrderedDict[tuple[str, CorrelationLogic, bytes], _Entries] = OrderedDict()
-        self._room = max_entries
+    def __init__(self, table: MemoryTable) -> None:
+        self._table = table
         self._events = 0
-        self.forgotten = 0
 
     def count(
-        self, uuid: str, logic: CorrelationLogic, matched: Mapping[str, SigmaRecord], at: float
+        self, uuid: str, logic: CorrelationLogic, matched: Mapping[str, SigmaRecord], event: Event
     ) -> SigmaRecord | None:
         """Count one event that `matched` some rules. Return its record if the correlation is complete, else None."""
         self._events += 1
@@ -40,15 +39,14 @@ class CorrelationGroups:
             record = matched.get(rule.uuid)
             if record is None or (group := _digest(record, rule.group_by)) is None:
                 continue
-            key = (uuid, logic, group)
-            entries = self._groups.pop(key, {})
-            self._room += len(entries)
-            if self._completes(entries, logic, step, record, at):
+            key = ((SIGMA_GROUPS, uuid.encode(), b""), logic, group)
+            entries: _Entries = self._table.get(key) or {}
+            if self._completes(entries, logic, step, record, event.at):
+                self._table.remove(key)
                 return record
             if entries:
-                self._groups[key] = entries
-                self._room -= len(entries)
-                self._make_room(at)
+                size = GROUP_BYTES + ENTRY_BYTES * len(entries)
+                self._table.put(key, entries, event.sender(), size, event.at, event.at + logic.timespan_s)
         return None
 
     def _completes(
@@ -76,12 +74,6 @@ class CorrelationGroups:
         while entries[oldest := next(iter(entries))] < earliest:
             del entries[oldest]
         return len(entries) >= logic.count
-
-    def _make_room(self, at: float) -> None:
-        while self._room < 0:
-            (_, logic, _), entries = self._groups.popitem(last=False)
-            self._room += len(entries)
-            self.forgotten += max(entries.values()) >= at - logic.timespan_s
 
 
 def _digest(record: SigmaRecord, fields: tuple[str, ...]) -> bytes | None:

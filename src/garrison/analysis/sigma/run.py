@@ -29,8 +29,8 @@ MAX_COMBINATIONS: Final = 4_096
 class SigmaMemory:
     """The state of Sigma rules between events. `fired` counts the matches of this hour by the rule's number."""
 
+    groups: CorrelationGroups
     fired: dict[int, int] = field(default_factory=dict)
-    groups: CorrelationGroups = field(default_factory=CorrelationGroups)
 
 
 class SigmaMatcher:
@@ -60,7 +60,7 @@ class SigmaMatcher:
         for uuid, logic in program.correlations.items():
             if self._is_excepted(uuid, event):
                 continue
-            last = memory.groups.count(uuid, logic, matched, event.at)
+            last = memory.groups.count(uuid, logic, matched, event)
             if last is not None:
                 matched[uuid] = last
         alerting = frozenset(matched) - program.silent

@@ -27,7 +27,7 @@ from garrison.ground.log import printable
 _GLOBAL_WITHOUT_EFFECT = (
     "compress_alerts cti-url forward_to geoip6_db_path geoip_db_path geoipdb host_information "
     "integrity_checking limits picviz_output picviz_socket prelude_log_level prelude_output prelude_profile "
-    "queue_size rootkit_detection stats update_check zeromq_client_cert zeromq_output "
+    "memory_size queue_size rootkit_detection stats update_check zeromq_client_cert zeromq_output "
     "zeromq_server_cert zeromq_uri"
 ).split()
 
@@ -55,7 +55,6 @@ def read_global(sections: list[Section]) -> GlobalConfig:
             ),
             logall=section.flag("logall", config.logall),
             logall_json=section.flag("logall_json", config.logall_json),
-            memory_size=section.number("memory_size", config.memory_size, 2048, 10_000_000),
             agents_disconnection_time_s=section.interval(
                 "agents_disconnection_time", config.agents_disconnection_time_s, 1
             ),

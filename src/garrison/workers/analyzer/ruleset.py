@@ -55,6 +55,10 @@ class AnalyzerRuleset:
         """See `RulesetReloader`."""
         return self._figures().forgotten
 
+    def problems(self, at: float) -> tuple[str, ...]:
+        """See `RulesetReloader`. The analyzer has its own time."""
+        return self._figures().problems
+
     def files_changed(self) -> None:
         """Makes `follow` load the ruleset again."""
         self._wake.set()

@@ -161,6 +161,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
                 fault=ruleset_reloader.fault,
                 faults=ruleset_reloader.faults,
                 dropped_responses=self._orders.dropped,
+                problems=ruleset_reloader.problems(self._clock.now().timestamp()),
             )
         )
 

@@ -1,0 +1,304 @@
+"""The memory of detection: one bounded table in which each sender has a share. Pure.
+
+    table ─▶ share of each sender ─▶ shelf for each topic ─▶ entries, the least recently written first
+
+Windows, Sigma groups, throttles, first-seen lines, `check_diff` and accumulators all keep their entries here. An entry
+stays until it expires. Only a full table drops entries earlier: it cuts the largest shares, and in them the largest
+shelves (max-min fairness). So a flood of new keys costs its own sender, and there only the flooded rule. Each cut is
+recorded for the status. Source: docs/decisions/040-memory-of-detection.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Any, Final
+
+DEFAULT_BYTES: Final = 256 << 20
+"""The default of `garrison.detection_memory_mb`."""
+
+WINDOWS: Final = "events"
+SIGMA_GROUPS: Final = "sigma_groups"
+THROTTLES: Final = "throttles"
+FIRST_SEEN: Final = "first_seen"
+DIFFERENCES: Final = "differences"
+ACCUMULATED: Final = "accumulated"
+KINDS: Final = (WINDOWS, SIGMA_GROUPS, THROTTLES, FIRST_SEEN, DIFFERENCES, ACCUMULATED)
+"""The kinds of entries, as the label `memory` of `garrison_forgotten_total` spells them."""
+
+STORED: Final = b"stored"
+"""The sender of entries that were read from disk without their sender. They pass to the next sender that uses them."""
+
+NEVER: Final = 1e18
+"""The expiry of entries that have none."""
+
+ENTRY_BYTES: Final = 330
+SHELF_BYTES: Final = 400
+SHARE_BYTES: Final = 420
+VALUE_BYTES: Final = 48
+"""Memory of the objects around the data, measured on CPython 3.11 by `benchmarks/detection_memory.py`."""
+
+CUT_FRACTION: Final = 64
+"""A full table frees this fraction of its bound at once, so that it sorts its senders seldom."""
+SWEEP_EVERY_S: Final = 10.0
+WRITES_PER_SWEEP: Final = 8
+"""Expired entries are removed from one share after so many writes, so that no event waits for all shares."""
+MAX_SYSLOG_SENDERS: Final = 10_000
+"""Senders without an agent that count like agents. The address of a datagram is easy to forge, so more of them get
+half of the table together."""
+MAX_CUTS: Final = 1_000
+"""Pairs of sender and topic whose cuts are kept by name; the oldest go first. `forgotten` counts all cuts."""
+
+Topic = tuple[str, bytes, bytes]
+"""(kind, subject for operators such as a rule's id, further text that tells topics apart)."""
+Key = tuple[Any, ...]
+"""A topic, followed by the values that name one entry. They are mostly bytes."""
+
+
+class Share:
+    """The shelves of one sender. `size` is their estimated memory in bytes."""
+
+    __slots__ = ("sender", "shelves", "size")
+
+    def __init__(self, sender: bytes) -> None:
+        self.sender = sender
+        self.shelves: dict[Topic, Shelf] = {}
+        self.size = 0
+
+
+class Shelf:
+    """The entries of one sender and topic, the least recently written first."""
+
+    __slots__ = ("entries", "share", "size", "topic")
+
+    def __init__(self, share: Share, topic: Topic) -> None:
+        self.share = share
+        self.topic = topic
+        self.entries: dict[Entry, None] = {}
+        self.size = 0
+
+
+class Entry:
+    """One value of the table. `expires_at` is in seconds since 1970."""
+
+    __slots__ = ("expires_at", "key", "shelf", "size", "value")
+
+    def __init__(self, key: Key, value: Any, shelf: Shelf, size: int, expires_at: float) -> None:
+        self.key = key
+        self.value = value
+        self.shelf = shelf
+        self.size = size
+        self.expires_at = expires_at
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Cut:
+    """Entries that one sender lost from one topic before they expired. `at` is the last time, in seconds since 1970."""
+
+    sender: bytes
+    kind: str
+    subject: bytes
+    entries: int
+    at: float
+
+
+class MemoryTable:
+    """The entries of one analyzer, in at most `max_bytes` of estimated memory.
+
+    Keys do not depend on the sender, so an entry can collect the events of several senders. It then belongs to the one
+    with the smaller share. `forgotten` counts the cut entries of each kind.
+    """
+
+    def __init__(self, max_bytes: int = DEFAULT_BYTES) -> None:
+        self.max_bytes = max_bytes
+        self.size = 0
+        self.forgotten: dict[str, int] = dict.fromkeys(KINDS, 0)
+        self._entries: dict[Key, Entry] = {}
+        self._shares: dict[bytes, Share] = {}
+        self._cuts: dict[tuple[bytes, str, bytes], Cut] = {}
+        self._on_cut: dict[str, Callable[[Key], None]] = {}
+        self._unswept: list[Share] = []
+        self._swept_at = 0.0
+        self._all_swept_at = 0.0
+        self._writes = 0
+
+    def __len__(self) -> int:
+        return len(self._entries)
+
+    def get(self, key: Key) -> Any:
+        """Return the value, or None. It may have expired: the caller compares times itself."""
+        entry = self._entries.get(key)
+        return None if entry is None else entry.value
+
+    def put(self, key: Key, value: Any, sender: bytes, size: int, at: float, expires_at: float) -> None:
+        """Store or renew an entry. `size` is the memory of the value and of the key's values, in bytes.
+
+        `at` is the present time. A full table cuts entries afterwards, which may include this one.
+        """
+        size += ENTRY_BYTES
+        entry = self._entries.get(key)
+        if entry is not None and not self._passes_to(sender, entry.shelf.share):
+            shelf = entry.shelf
+            del shelf.entries[entry]
+            growth = size - entry.size
+            entry.value, entry.size, entry.expires_at = value, size, expires_at
+        else:
+            if entry is not None:
+                self._remove(entry)
+            shelf, growth = self._shelf(sender, key[0]), size
+            entry = self._entries[key] = Entry(key, value, shelf, size, expires_at)
+        shelf.entries[entry] = None
+        self._grow(shelf, growth)
+        self._writes += 1
+        if self._writes >= WRITES_PER_SWEEP:
+            self._writes = 0
+            self._sweep_next(at)
+        if self.size > self.max_bytes:
+            self._make_room(at)
+
+    def remove(self, key: Key) -> None:
+        """Remove an entry that is no longer needed, if it exists."""
+        entry = self._entries.get(key)
+        if entry is not None:
+            self._remove(entry)
+
+    def of_kind(self, kind: str) -> Iterator[tuple[bytes, Key]]:
+        """Yield sender and key of all entries of a kind, by sender and then oldest first. The table must not change."""
+        for share in self._shares.values():
+            for shelf in share.shelves.values():
+                if shelf.topic[0] == kind:
+                    for entry in shelf.entries:
+                        yield share.sender, entry.key
+
+    def on_cut(self, kind: str, listener: Callable[[Key], None]) -> None:
+        """Call `listener` with the key of each entry of this kind that is cut."""
+        self._on_cut[kind] = listener
+
+    def cuts(self) -> list[Cut]:
+        """Return the recorded cuts, the latest last."""
+        return list(self._cuts.values())
+
+    def _passes_to(self, sender: bytes, owner: Share) -> bool:
+        if owner.sender == sender:
+            return False
+        share = self._shares.get(sender)
+        return share is None or share.size < owner.size or owner.sender == STORED
+
+    def _shelf(self, sender: bytes, topic: Topic) -> Shelf:
+        share = self._shares.get(sender)
+        if share is None:
+            share = self._shares[sender] = Share(sender)
+            share.size = SHARE_BYTES
+            self.size += SHARE_BYTES
+        shelf = share.shelves.get(topic)
+        if shelf is None:
+            shelf = share.shelves[topic] = Shelf(share, topic)
+            self._grow(shelf, SHELF_BYTES)
+        return shelf
+
+    def _grow(self, shelf: Shelf, size: int) -> None:
+        shelf.size += size
+        shelf.share.size += size
+        self.size += size
+
+    def _remove(self, entry: Entry) -> None:
+        shelf = entry.shelf
+        del self._entries[entry.key]
+        del shelf.entries[entry]
+        self._grow(shelf, -entry.size)
+        if not shelf.entries:
+            share = shelf.share
+            del share.shelves[shelf.topic]
+            self._grow(shelf, -SHELF_BYTES)
+            if not share.shelves:
+                del self._shares[share.sender]
+                self.size -= SHARE_BYTES
+                share.size = 0
+
+    # -- expiry
+
+    def _sweep_next(self, at: float) -> None:
+        if self._unswept:
+            self._sweep(self._unswept.pop(), at)
+        elif abs(at - self._swept_at) >= SWEEP_EVERY_S:
+            self._swept_at = at
+            self._unswept = list(self._shares.values())
+
+    def _sweep(self, share: Share, at: float) -> None:
+        expired: list[Entry] = []
+        for shelf in share.shelves.values():
+            for entry in shelf.entries:
+                if entry.expires_at >= at:
+                    break
+                expired.append(entry)
+        for entry in expired:
+            self._remove(entry)
+
+    # -- a full table
+
+    def _make_room(self, at: float) -> None:
+        if abs(at - self._all_swept_at) >= SWEEP_EVERY_S:
+            self._all_swept_at = at
+            for share in list(self._shares.values()):
+                self._sweep(share, at)
+            if self.size <= self.max_bytes:
+                return
+        target = self.max_bytes - self.max_bytes // CUT_FRACTION
+        shares = list(self._shares.values())
+        crowd = [share for share in shares if not share.sender.isdigit()]
+        if len(crowd) > MAX_SYSLOG_SENDERS and sum([share.size for share in crowd]) > self.max_bytes // 2:
+            shares = crowd
+        shares.sort(key=lambda share: -share.size)
+        level = _level([share.size for share in shares], self.size - target)
+        for share in shares:
+            if self.size <= target or share.size <= level:
+                break
+            self._sweep(share, at)
+            self._cut_share(share, level, at)
+
+    def _cut_share(self, share: Share, size: int, at: float) -> None:
+        shelves = sorted(share.shelves.values(), key=lambda shelf: -shelf.size)
+        level = _level([shelf.size for shelf in shelves], share.size - size)
+        for shelf in shelves:
+            if share.size <= size:
+                break
+            self._cut_shelf(shelf, level, at)
+
+    def _cut_shelf(self, shelf: Shelf, size: int, at: float) -> None:
+        oldest: list[Entry] = []
+        excess = shelf.size - size
+        for entry in shelf.entries:
+            if excess <= 0:
+                break
+            excess -= entry.size
+            oldest.append(entry)
+        kind, subject, _ = shelf.topic
+        listener, lost = self._on_cut.get(kind), 0
+        for entry in oldest:
+            self._remove(entry)
+            lost += entry.expires_at >= at
+            if listener is not None:
+                listener(entry.key)
+        if lost:
+            self._note_cut(shelf.share.sender, kind, subject, lost, at)
+
+    def _note_cut(self, sender: bytes, kind: str, subject: bytes, entries: int, at: float) -> None:
+        self.forgotten[kind] += entries
+        earlier = self._cuts.pop((sender, kind, subject), None)
+        entries += earlier.entries if earlier is not None else 0
+        self._cuts[sender, kind, subject] = Cut(
+            sender=sender, kind=kind, subject=subject, entries=entries, at=at
+        )
+        if len(self._cuts) > MAX_CUTS:
+            del self._cuts[next(iter(self._cuts))]
+
+
+def _level(sizes: list[int], excess: int) -> int:
+    """Return the highest level that frees `excess` when all `sizes` above it are cut to it. The largest size is first."""
+    total = 0
+    for place, size in enumerate(sizes):
+        total += size
+        level = (total - excess) // (place + 1)
+        if place + 1 == len(sizes) or level >= sizes[place + 1]:
+            return max(level, 0)
+    return 0

@@ -1,0 +1,167 @@
+"""Each sender has a share of the memory of detection: traffic and floods of others erase no attack."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from garrison.analysis import memory_table
+from garrison.analysis.event import Arrival
+from garrison.analysis.memory_table import NEVER, THROTTLES, WINDOWS, MemoryTable
+from garrison.analysis.run import Analyzer
+from garrison.pipeline.gaps import cut_problems
+from tests.analysis.lab import AT, Lab, child, rule
+from tests.ruleset.running import program
+
+TOPIC = (WINDOWS, b"rule 1", b"")
+OTHER_TOPIC = (THROTTLES, b"ssh", b"")
+
+
+def fill(
+    table: MemoryTable, sender: bytes, count: int, topic: tuple = TOPIC, expires_at: float = NEVER
+) -> None:
+    for number in range(count):
+        table.put((topic, sender, number), number + 1, sender, 100, AT, expires_at)
+
+
+def test_a_flood_costs_only_its_sender_and_only_its_topic() -> None:
+    table = MemoryTable(100_000)
+    fill(table, b"001", 50)
+    fill(table, b"002", 20, OTHER_TOPIC)
+    fill(table, b"002", 5_000)
+    assert table.size <= 100_000
+    assert all(table.get((TOPIC, b"001", number)) for number in range(50))
+    assert all(table.get((OTHER_TOPIC, b"002", number)) for number in range(20))
+    assert table.get((TOPIC, b"002", 4_999)) and not table.get((TOPIC, b"002", 0))
+    (cut,) = table.cuts()
+    assert (cut.sender, cut.subject, cut.entries) == (b"002", b"rule 1", 5_070 - len(table))
+    assert table.forgotten[WINDOWS] == cut.entries
+
+
+def test_a_new_sender_gets_its_share_of_a_full_table() -> None:
+    table = MemoryTable(100_000)
+    fill(table, b"002", 5_000)
+    fill(table, b"001", 100)
+    assert {cut.sender for cut in table.cuts()} == {b"002"}
+
+
+def test_expired_entries_of_others_go_before_anything_is_cut() -> None:
+    table = MemoryTable(100_000)
+    for sender in range(70):
+        fill(table, b"%03d" % sender, 1, expires_at=AT + 1)
+    for number in range(2):
+        table.put((TOPIC, number), 1, b"999", 45_000, AT + 60, NEVER)
+    assert (len(table), table.cuts()) == (2, [])
+
+
+def test_forged_syslog_addresses_take_at_most_half(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(memory_table, "MAX_SYSLOG_SENDERS", 20)
+    table = MemoryTable(200_000)
+    fill(table, b"001", 200)
+    for number in range(2_000):
+        fill(table, b"10.0.%d.%d" % divmod(number, 256), 1)
+    assert b"001" not in {cut.sender for cut in table.cuts()}
+
+
+def test_an_entry_of_several_senders_belongs_to_the_smaller_share() -> None:
+    table = MemoryTable(100_000)
+    fill(table, b"002", 100)
+    for sender in (b"002", b"001", b"002"):
+        table.put((TOPIC, b"spray"), 1, sender, 100, AT, NEVER)
+    fill(table, b"002", 5_000)
+    assert table.get((TOPIC, b"spray"))
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_the_size_stays_in_its_bound_and_returns_to_zero(seed: int) -> None:
+    dice, table = random.Random(seed), MemoryTable(50_000)
+    keys = [(topic, number) for topic in (TOPIC, OTHER_TOPIC) for number in range(200)]
+    for at in range(3_000):
+        sender = b"%d" % dice.randrange(12)
+        table.put(
+            dice.choice(keys), 1, sender, dice.choice([0, 100, 3_000, 60_000]), at, at + dice.randrange(99)
+        )
+        assert 0 <= table.size <= 50_000
+    for key in keys:
+        table.remove(key)
+    assert (table.size, len(table)) == (0, 0)
+
+
+KINDS = {
+    "events": (
+        rule(101, "<if_matched_sid>100</if_matched_sid><same_id />", 'level="9" frequency="2"'),
+        101,
+        True,
+    ),
+    "throttles": (child(101, '<throttle timeframe="600">id</throttle>'), 101, False),
+    "first_seen": (child(101, "<if_fts />"), 100, True),
+    "differences": (child(101, "<check_diff />"), 101, True),
+    "accumulated": (child(101, "<user>ana</user><match>again</match>"), 101, True),
+}
+SENDERS = {
+    "agent": ("1", "[00{0}] (h{0}) any->x", "agent 002"),
+    "syslog": ("2", "192.0.2.{0}", "sender 192.0.2.2"),
+    "otlp": ("1", "otlp/h{0}/app", "sender otlp/h2/app"),
+}
+
+
+@pytest.mark.parametrize("senders", SENDERS)
+@pytest.mark.parametrize("kind", KINDS)
+def test_every_kind_of_memory_survives_the_flood_of_another_sender(kind: str, senders: str) -> None:
+    (rules, expected, is_alert), (queue, location, name) = KINDS[kind], SENDERS[senders]
+    if (kind, senders) == ("differences", "agent"):
+        rules += "".join(child(200 + n, f"<check_diff /><id>^{n}$</id>", 'level="9"') for n in range(1, 400))
+    option = {"first_seen": "<fts>id</fts>", "accumulated": "<accumulate />"}.get(kind, "")
+    decoders = f"""<decoder name="tst"> <program_name>^tst</program_name> {option}
+      <regex type="pcre2">^(\\S+) (\\S*)</regex> <order>id, dstuser</order> </decoder>"""
+    lab = Lab(rules, is_log_test=False, memory_bytes=100_000, decoders=decoders)
+
+    def send(sender: int, host: str, text: str) -> tuple[int, bool]:
+        log = f"Dec 10 10:00:00 {host} tst: {text}".encode()
+        verdict = lab.analyzer.analyze(Arrival(queue, location.format(sender).encode(), log, AT))
+        assert verdict is not None and verdict.rule is not None
+        return verdict.rule.id, verdict.is_alert
+
+    send(1, "victim", "attack ana")
+    for number in range(600):
+        send(2, f"host{number}", f"{number} bob")
+    assert send(1, "victim", "attack  again") == (expected, is_alert)
+    assert lab.analyzer.state.forgotten()[kind] > 0
+    (problem,) = cut_problems(lab.analyzer.state.table.cuts(), AT + 60)
+    assert f"and {name} lost " in problem
+    assert not list(cut_problems(lab.analyzer.state.table.cuts(), AT + 3_600))
+
+
+def test_a_login_after_a_brute_force_is_found_beside_traffic_of_the_same_host() -> None:
+    analyzer, at = Analyzer(program(), host_name=b"m"), AT
+
+    def level(text: str) -> int:
+        log = f"Dec 10 10:00:00 gate sshd[9]: {text} port 4242 ssh2".encode()
+        verdict = analyzer.analyze(Arrival("1", b"[001] (gate) any->/var/log/auth.log", log, at))
+        assert verdict is not None
+        return verdict.level
+
+    levels = []
+    for guess in range(16):
+        levels.append(level("Failed password for root from 203.0.113.9"))
+        for number in range(1_100):
+            level(f"Accepted publickey for deploy from 10.{guess}.{number // 256}.{number % 256}")
+        at += 2.4
+    at += 360
+    assert (max(levels), level("Accepted password for root from 203.0.113.9")) == (10, 12)
+
+
+@pytest.mark.parametrize("others", [1, 2, 3, 5, 8])
+def test_guesses_from_many_addresses_hide_no_brute_force_from_one(others: int) -> None:
+    """Both attacks count the same failed logins, one by user and one by address."""
+    analyzer, rules = Analyzer(program(), host_name=b"m"), []
+    for guess in range(9):
+        addresses = [f"10.0.{guess}.{number}" for number in range(others)]
+        for address in (*addresses, "203.0.113.9"):
+            outcome = "Accepted" if (guess, address) == (8, "203.0.113.9") else "Failed"
+            log = f"Dec 10 10:00:00 gate sshd[9]: {outcome} password for root from {address} port 4242 ssh2"
+            verdict = analyzer.analyze(Arrival("1", b"[001] (gate) any->x", log.encode(), AT + guess))
+            assert verdict is not None and verdict.rule is not None
+        rules.append(verdict.rule.id)
+    assert rules[7:] == [200110, 200112]
