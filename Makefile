@@ -14,7 +14,7 @@ COMPILED ?= $(RELEASES)
 REVISION ?= $(shell git rev-list --count HEAD 2>/dev/null || echo 1)
 
 .PHONY: wheels debs packages test-packages
-.PHONY: help demo test test-upgrade test-peers chaos losses check format deps lock clean bench-analysis bench-sigma bench-history compiled test-compiled bench-compiled
+.PHONY: help demo test test-upgrade test-peers chaos losses check format deps lock clean bench-analysis bench-memory bench-sigma bench-history compiled test-compiled bench-compiled
 
 help:
 	@echo "make demo          three managers, agents, alerts, a failover: narrated, ends by itself"
@@ -26,6 +26,7 @@ help:
 	@echo "make losses        a node under every fault with 500 numbered lines a second: a table of what is lost (as root)"
 	@echo "make check         format, lint, strict types, then all tests"
 	@echo "make bench-analysis   events per CPU-second of the analysis, with the reference data beside the checkout"
+	@echo "make bench-memory  1,000 slow attacks in 10 million events of 10,000 agents: all found, and in how much memory"
 	@echo "make bench-sigma   the public Sigma rules on recorded attacks: matches and events per CPU-second"
 	@echo "make bench-history   searches, disk and costs of the history; SCALE=0.1 is smaller, CHDB=PYTHON adds ClickHouse"
 	@echo "make compiled      the analysis as native code in build/compiled, and a wheel of it in dist; needs a C compiler"
@@ -68,6 +69,9 @@ check: .venv/.installed
 
 bench-analysis: .venv/.installed
 	@$(PYTHON) -m benchmarks.analysis
+
+bench-memory: .venv/.installed
+	@$(PYTHON) -m benchmarks.detection_memory
 
 bench-sigma: .venv/.installed
 	@$(PYTHON) -m benchmarks.sigma_rules

@@ -56,7 +56,9 @@ def logs() -> list[bytes]:
 def wanted_texts() -> list[bytes]:
     """Return texts that decoders and rules search for: an event with all of them passes every prefilter."""
     program = full_program()
-    patterns = [pattern for node in all_nodes(program.decoders) for pattern in (node.prematch, node.regex)]
+    patterns = [
+        pattern for node in all_nodes(program.all_decoders()) for pattern in (node.prematch, node.regex)
+    ]
     patterns += [each.pattern for rule in program.rules for each in rule.conditions if each.subject == "log"]
     return sorted({text for pattern in patterns if pattern is not None for text in pattern.required()})
 

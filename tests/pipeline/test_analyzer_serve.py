@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,7 @@ from garrison.analysis.program import Program
 from garrison.analysis.run import Analyzer
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
+from garrison.config.parse import parse_manager
 from garrison.ground.tasks import Stop, start
 from garrison.pipeline.analyzer_serve import RulesetReloader
 from tests.analysis.lab import AT, DECODERS, child, rule
@@ -150,3 +152,32 @@ async def test_a_memory_that_cannot_be_written_is_told(home: Home) -> None:
     assert judged(ruleset_reloader.analyzer, "user eve from 1.1.1.1") == 101
     await ruleset_reloader.save()
     assert ruleset_reloader.fault == ""
+
+
+@in_loop
+async def test_rules_that_are_left_out_are_a_problem_until_they_load(home: Home) -> None:
+    write_rules(home.root, child(103, "", parent="777") + child(104, "", parent="103"))
+    ruleset_reloader = RulesetReloader(home, CONFIG, "manager")
+    (problem,) = ruleset_reloader.problems(AT)
+    assert problem.startswith("2 rules are left out of the ruleset, the first at etc/rules/my.xml line 1: ")
+    write_rules(home.root, BURST)
+    assert await ruleset_reloader.reload(CONFIG)
+    assert ruleset_reloader.problems(AT) == ()
+
+
+@pytest.mark.parametrize(
+    ("option", "is_problem"),
+    [
+        ("<rules_id>5712</rules_id>", True),
+        ("<rules_id>5712,102</rules_id>", False),
+        ("<rules_group>nobody</rules_group>", True),
+        ("<rules_group>g,</rules_group>", False),
+        ("<level>10</level>", False),
+    ],
+)
+def test_a_response_that_names_no_loaded_rule_is_a_problem(home: Home, option: str, is_problem: bool) -> None:
+    text = f"""<ossec_config><command><name>block</name><executable>block</executable></command>
+      <active-response><command>block</command><location>local</location>{option}</active-response></ossec_config>"""
+    config = replace(CONFIG, responding=parse_manager(text).config.responding)
+    problems = RulesetReloader(home, config, "manager").problems(AT)
+    assert ["names no loaded rule" in problem for problem in problems] == [True] * is_problem

@@ -7,16 +7,30 @@ import json
 from functools import cache
 from pathlib import PurePath
 
-from garrison.analysis.compile import compile_program
+import pytest
+
+from garrison.analysis.compile import compile_pair, compile_program
+from garrison.analysis.event import Arrival
 from garrison.analysis.load import load_folder
+from garrison.analysis.parsed_files import PARSED
 from garrison.analysis.program import Program
-from garrison.analysis.source import SourceFile
+from garrison.analysis.run import Analyzer
+from garrison.analysis.source import Source, SourceFile, with_files
+from garrison.analysis.starter import moved_ids
 from garrison.analysis.syntax import read_elements
+from garrison.analysis.trace import TracingAnalyzer
 from garrison.cli.ruleset.logtest_jsonl import answer_all
 from garrison.ruleset import FOLDER
+from tests.analysis.lab import AT, child, rule
 from tests.support.reference import full_program, reference_path
 
 ROOTS = "8001-roots.xml"
+GUESS = "sshd[9]: Failed password for till from 203.0.113.9 port 4242 ssh2"
+KUBELET = 'kubelet[411]: E1125 10:00:00.123456     411 server.go:300] "Unable to authenticate the request" err="x509: unknown authority"'
+OWN_ROOT = rule(1, "<category>syslog</category>", 'level="0" noalert="1"')
+"""With a root of its own, a site's ruleset stands apart from the starter ruleset, as the stock one does."""
+
+apart_or_not = pytest.mark.parametrize("root", ["", OWN_ROOT], ids=["new installation", "own roots"])
 
 
 def by_name(files: tuple[SourceFile, ...]) -> tuple[SourceFile, ...]:
@@ -25,14 +39,36 @@ def by_name(files: tuple[SourceFile, ...]) -> tuple[SourceFile, ...]:
 
 @cache
 def both() -> Program:
-    """The reference rules with ours beside them, as two folders in `<ruleset>` and one `<rule_exclude>` give."""
+    """The reference rules with ours beside them, as two folders in `<ruleset>` give."""
     brought, ours = load_folder(reference_path("ruleset/full")), load_folder(FOLDER)
-    rules = tuple(file for file in ours.rules if PurePath(file.path).name != ROOTS)
-    return compile_program(
-        dataclasses.replace(
-            brought, decoders=by_name(brought.decoders + ours.decoders), rules=by_name(brought.rules + rules)
-        )
-    )
+    decoders, rules = by_name(brought.decoders + ours.decoders), by_name(brought.rules + ours.rules)
+    return compile_program(dataclasses.replace(brought, decoders=decoders, rules=rules))
+
+
+def site_source(rules: str, decoders: str = "") -> Source:
+    """The starter ruleset with the files of a site. The rule file sorts first, and the decoder file last."""
+    files = {"etc/rules/0900-site.xml": f'<group name="site,">{rules}</group>'.encode()}
+    return with_files(load_folder(FOLDER), files | {"etc/decoders/local_decoder.xml": decoders.encode()})
+
+
+def site(rules: str, decoders: str = "") -> Program:
+    return compile_program(site_source(rules, decoders), filters=False, parsed=PARSED)
+
+
+def arrival(log: str) -> Arrival:
+    return Arrival("1", b"x", f"Nov 25 10:00:00 gate {log}".encode(), AT)
+
+
+def ids(program: Program, *logs: str) -> list[int | None]:
+    analyzer = Analyzer(program, host_name=b"m")
+    verdicts = [analyzer.analyze(arrival(log)) for log in logs]
+    return [verdict.rule.id if verdict and verdict.rule else None for verdict in verdicts]
+
+
+def verdicts(answer: dict) -> list[tuple]:
+    """Alert, rule, decoder and fields of each log."""
+    outputs = [(each["alert"], each["output"]) for each in answer["answers"]]
+    return [(is_alert, *map(output.get, ("rule", "decoder", "data"))) for is_alert, output in outputs]
 
 
 def test_beside_others_it_loads_without_a_word() -> None:
@@ -42,15 +78,19 @@ def test_beside_others_it_loads_without_a_word() -> None:
     assert all(200_000 <= name < 210_000 for name in names)
 
 
-def test_verdicts_of_the_other_ruleset_stay_as_they_are() -> None:
-    for line in reference_path("ruleset/cases.jsonl").read_text("utf-8").splitlines():
+@pytest.mark.parametrize("corpus", ["cases.jsonl", "more/cases.jsonl"])
+def test_verdicts_of_the_other_ruleset_stay_as_they_are(corpus: str) -> None:
+    for line in reference_path(f"ruleset/{corpus}").read_text("utf-8").splitlines():
         case = json.loads(line)
         alone = answer_all(full_program(), case["logs"], case["location"])
         beside = answer_all(both(), case["logs"], case["location"])
-        verdicts = [
-            {name: found[name] for name in ("decoder", "rule_id", "level")} for found in (alone, beside)
-        ]
-        assert verdicts[0] == verdicts[1], case["id"]
+        if alone["rule_id"] is not None or (alone["decoder"] is not None and not beside["level"]):
+            assert verdicts(beside) == verdicts(alone), case["id"]
+
+
+def test_a_stock_rule_keeps_a_line_of_current_software() -> None:
+    log = "[Fri Dec 25 12:00:01.123456 2026] [core:notice] [pid 800:tid 800] AH00052: child pid 901 exit signal Segmentation fault (11)"
+    assert answer_all(both(), [log], "stdin")["rule_id"] == "30304"
 
 
 def test_what_the_others_do_not_know_is_answered_by_ours() -> None:
@@ -64,8 +104,90 @@ def test_what_the_others_do_not_know_is_answered_by_ours() -> None:
 def test_our_rules_stand_behind_all_others() -> None:
     for path in sorted((FOLDER / "rules").glob("*.xml")):
         for group in read_elements(path.read_bytes(), path.name):
-            for rule in group.children:
-                named = {child.name for child in rule.children}
+            for element in group.children:
+                named = {child.name for child in element.children}
                 if path.name != ROOTS and not named & {"if_sid", "if_matched_sid", "if_matched_group"}:
-                    found = [rule.attribute(name) for name in ("level", "accuracy", "noalert")]
-                    assert found == [b"1", b"0", b"1"], rule.attribute("id")
+                    found = [element.attribute(name) for name in ("level", "accuracy", "noalert")]
+                    assert found == [b"1", b"0", b"1"], element.attribute("id")
+
+
+@apart_or_not
+def test_a_decoder_of_the_site_keeps_its_lines(root: str) -> None:
+    decoder = r"""<decoder name="edge"><program_name>^haproxy</program_name>
+      <regex>^Server (\S+) is (\w+)</regex><order>backend,state</order></decoder>"""
+    program = site(
+        root + rule(100010, '<decoded_as>edge</decoded_as><field name="state">DOWN</field>'), decoder
+    )
+    assert ids(program, "haproxy[9]: Server shop/s1 is DOWN, reason: Layer4 timeout") == [100010]
+
+
+@apart_or_not
+def test_a_decoder_of_the_site_does_not_blind_the_starter_rules(root: str) -> None:
+    decoder = '<decoder name="bastion"><program_name>^sshd</program_name></decoder>'
+    program = site(root + rule(100010, "<decoded_as>bastion</decoded_as><match>^ticket</match>"), decoder)
+    assert ids(program, "sshd[9]: ticket 7", *[GUESS] * 8) == [100010, *[200104] * 7, 200110]
+    verdict, trace = TracingAnalyzer(program, host_name=b"m").analyze_traced(arrival(GUESS))
+    assert verdict is not None and verdict.event.static["srcip"] == b"203.0.113.9"
+    assert [tried.decoder.written_name for tried in trace.decoders if tried.fits][:2] == [b"bastion", b"sshd"]
+
+
+@apart_or_not
+def test_a_child_decoder_of_the_site_comes_before_those_of_its_starter_parent(root: str) -> None:
+    decoder = r"""<decoder name="till"><parent>sshd</parent><prematch>^Failed password for till</prematch>
+      <regex>for (\S+)</regex><order>register</order></decoder>"""
+    program = site(root + rule(100010, '<field name="register">till</field>'), decoder)
+    assert ids(program, GUESS, GUESS.replace("till", "root")) == [100010, 200104]
+
+
+@apart_or_not
+def test_a_rule_file_that_sorts_first_loads_and_finds_starter_parents(root: str) -> None:
+    program = site(
+        root
+        + rule(100020, "<match>drawer forced</match>")
+        + child(100021, "<user>^till$</user>", parent="200104")
+        + rule(100022, "<decoded_as>kubelet</decoded_as>")
+    )
+    assert (program.left_out, program.warnings) == (0, ())
+    assert ids(program, "till[4]: drawer forced", GUESS, KUBELET) == [100020, 100021, 100022]
+
+
+@apart_or_not
+def test_an_id_of_the_site_means_its_own_rule_and_the_starter_rule_moves(root: str) -> None:
+    program = site(
+        root
+        + rule(200104, "<match>cold store open</match>")
+        + rule(200110, "<match>never</match>")
+        + rule(210110, "<match>never</match>")
+        + child(100030, "<match>Failed|door 2</match>", 'level="0"', parent="200104")
+    )
+    assert (program.moved_ids, program.left_out) == ({200104: 210104, 200110: 220110}, 0)
+    assert ids(program, "plant[3]: cold store open", "plant[3]: cold store open, door 2") == [200104, 100030]
+    login = GUESS.replace("Failed", "Accepted")
+    assert ids(program, *[GUESS] * 8, login) == [*[210104] * 7, 220110, 200112]
+
+
+def test_an_overwriting_rule_changes_the_starter_rule_and_moves_none() -> None:
+    program = site(rule(200104, "<match>^Failed password</match>", 'level="9" overwrite="yes"'))
+    assert not program.moved_ids and next(r.info.level for r in program.rules if r.info.id == 200104) == 9
+
+
+def test_a_starter_rule_finds_a_free_id_whatever_the_site_uses() -> None:
+    assert moved_ids([1, 200104], range(1, 300_000)) == {200104: 999_999}
+
+
+def test_events_of_the_starter_rules_do_not_count_for_a_ruleset_with_its_own_roots() -> None:
+    own = rule(100, "<program_name>^till</program_name><group>authentication_failed,</group>")
+    counting = rule(
+        101, "<if_matched_group>authentication_failed</if_matched_group>", 'level="9" frequency="3"'
+    )
+    logs = [GUESS, GUESS, "till: no", "till: no", "till: no"]
+    assert ids(site(OWN_ROOT + own + counting), *logs) == [200104, 200104, 100, 100, 101]
+    assert ids(site(own + counting), *logs)[2] == 101
+
+
+def test_a_rehearsal_shares_the_decoders_of_both_rulesets() -> None:
+    decoder = '<decoder name="bastion"><program_name>^sshd</program_name></decoder>'
+    added = child(100021, "<user>^till$</user>", parent="200104")
+    old, new = compile_pair(site_source(OWN_ROOT, decoder), site_source(OWN_ROOT + added, decoder))
+    assert old.decoders is new.decoders
+    assert (ids(old, GUESS, KUBELET), ids(new, GUESS, KUBELET)) == ([200104, 202034], [100021, 202034])

@@ -34,6 +34,10 @@ class FaultReport:
         """Add a fault that is tolerated."""
         self._add(place, found, expected, is_warning=True)
 
+    def leave_out(self, place: Spot | int, found: str, expected: str) -> None:
+        """Add a warning that the rule in work is left out; `found` says why."""
+        self._add(place, f"{found}: the rule is left out", expected, is_warning=True, drops_rule=True)
+
     @property
     def has_errors(self) -> bool:
         """True if the file cannot be used."""
@@ -44,7 +48,9 @@ class FaultReport:
         """The faults sorted by line."""
         return sorted(self.faults, key=lambda fault: fault.line)
 
-    def _add(self, place: Spot | int, found: str, expected: str, *, is_warning: bool) -> None:
+    def _add(
+        self, place: Spot | int, found: str, expected: str, *, is_warning: bool, drops_rule: bool = False
+    ) -> None:
         spot = place if isinstance(place, Spot) else Spot(place)
         about = f"{self.about}: " if self.about else ""
         self.faults.append(
@@ -55,6 +61,7 @@ class FaultReport:
                 found=about + found,
                 expected=expected,
                 is_warning=is_warning,
+                drops_rule=drops_rule,
             )
         )
 

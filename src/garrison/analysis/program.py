@@ -89,6 +89,7 @@ class DecoderNode:
     prefilter_id: int = NO_PREFILTER
     regex_prefilter_id: int = NO_PREFILTER
     first_bytes: frozenset[int] | None = None
+    is_starter: bool = False
 
 
 @dataclass(slots=True, kw_only=True)
@@ -97,6 +98,10 @@ class DecoderForest:
 
     named: list[DecoderNode] = field(default_factory=list)
     unnamed: list[DecoderNode] = field(default_factory=list)
+
+    def roots(self) -> list[DecoderNode]:
+        """Return the roots of both kinds."""
+        return self.named + self.unnamed
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -136,7 +141,7 @@ class Rule:
     `tests` belong to the stateless `conditions`. The stateful checks follow in this order: `keeps_difference`
     (check_diff), `asks_first_seen` (if_fts), `lookups` (lists) and `search`. `feeds` lists the windows that record an
     event which this rule matched; a window may occur several times. Rules of two programs have an equal `definition`
-    only if their texts are equal.
+    only if their texts are equal. `is_fallback`: only events that the stock ruleset left unanswered reach the rule.
     """
 
     number: int
@@ -182,12 +187,32 @@ def rule_paths(roots: Iterable[RuleNode]) -> list[tuple[Rule, ...]]:
 
 
 @dataclass(slots=True, kw_only=True)
+class Fallback:
+    """The starter ruleset's own decoders and rules, for an event that the site's files leave without a rule.
+
+    `is_apart` is True beside a ruleset with its own roots, such as the stock one. `Program.decoders` and
+    `Program.roots` then lack the starter ruleset. Otherwise they hold it, after the site's decoders and rules, and
+    the fallback is only for events that a decoder of the site has read. An event tries `first_roots` before `roots`.
+    """
+
+    decoders: DecoderForest
+    first_roots: list[RuleNode]
+    roots: list[RuleNode]
+    is_apart: bool
+
+
+@dataclass(slots=True, kw_only=True)
 class Program:
     """Decoders, rules and lists, linked and ready to run. A program never changes; `Analyzer` holds the state."""
 
     decoders: DecoderForest = field(default_factory=DecoderForest)
     roots: list[RuleNode] = field(default_factory=list)
+    fallback: Fallback | None = None
     rules: list[Rule] = field(default_factory=list)
+    moved_ids: Mapping[int, int] = field(default_factory=dict)
+    """The present id of each starter rule whose own id the site uses."""
+    left_out: int = 0
+    """The number of rules that are left out with a warning, or because their parent is."""
     windows: list[tuple[bytes, bytes]] = field(default_factory=list)
     """The name of each list of counted events: a subject for operators, and a text that changes with its meaning."""
     prefilter: Prefilter | None = None
@@ -201,3 +226,12 @@ class Program:
     def rule_count(self) -> int:
         """The number of all rules: those of the tree and Sigma rules."""
         return len(self.rules) + len(self.sigma.rules)
+
+    def all_roots(self) -> list[RuleNode]:
+        """Return the root rules, with those of the fallback."""
+        return self.roots + self.fallback.roots if self.fallback and self.fallback.is_apart else self.roots
+
+    def all_decoders(self) -> list[DecoderNode]:
+        """Return the root decoders, with those of the fallback."""
+        own = self.decoders.roots()
+        return own + self.fallback.decoders.roots() if self.fallback and self.fallback.is_apart else own

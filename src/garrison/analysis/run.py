@@ -4,6 +4,7 @@
                                                                 └▶ Sigma rules ─▶ verdict.sigma
 
 The rule tree is searched depth first. The first matching branch wins, and its deepest matching rule is the answer.
+An event without a rule then goes to `Program.fallback`, the starter ruleset with its own decoders.
 Source: spec/analysis.md 1, 2, 11, 13.
 """
 
@@ -25,7 +26,7 @@ from garrison.analysis.modules.dispatch import DECODERS as MODULES
 from garrison.analysis.modules.dispatch import Decode
 from garrison.analysis.modules.module_json import NoEvent, StateOnly
 from garrison.analysis.patterns.work_limit import WORK_LIMIT
-from garrison.analysis.program import DecoderNode, Program, Rule, RuleNode
+from garrison.analysis.program import DecoderNode, Fallback, Program, Rule, RuleNode
 from garrison.analysis.sigma.run import SigmaMatcher
 from garrison.analysis.state import State, new_state
 
@@ -64,6 +65,7 @@ class Analyzer:
         self._short_name = host_name.partition(b".")[0]
         self._is_log_test = is_log_test
         self._decoding = Decoding(program.decoders)
+        self._fallback_decoding = Decoding(program.fallback.decoders) if program.fallback else self._decoding
         self._scanner = program.prefilter.scanner() if program.prefilter and not tries_all else None
         self._sigma = SigmaMatcher(program.sigma, tries_all=tries_all) if program.sigma.rules else None
         self.state = state or new_state(program, memory_bytes)
@@ -86,7 +88,7 @@ class Analyzer:
         keeps its data in the processor's caches.
         """
         WORK_LIMIT.begin()
-        decoded = self._decode(arrival)
+        decoded = self._decode(arrival, self._decoding)
         if WORK_LIMIT.end() and decoded is not None:
             decoded.is_cut_short = True
         return decoded
@@ -95,56 +97,85 @@ class Analyzer:
         """Run the second half of `analyze`: rules and memory."""
         WORK_LIMIT.begin()
         verdict = self._apply_rules(decoded)
-        event = decoded.event
+        event = verdict.event if decoded.event.decoder is None else decoded.event
         if self._sigma is not None and event.queue not in ARCHIVED_ONLY and event.category != FORWARDED:
             verdict.sigma = self._sigma.verdict(event, self.state.sigma)
         if WORK_LIMIT.end() or decoded.is_cut_short:
             self.state.unfinished += 1
         return verdict
 
-    def _decode(self, arrival: Arrival) -> Decoded | None:
+    def _decode(self, arrival: Arrival, decoding: Decoding) -> Decoded | None:
         if arrival.queue in NOT_FOR_RULES:
             return None
         event = self._event(arrival)
         if event is None:
             return None
         if arrival.queue in ARCHIVED_ONLY:
-            return Decoded(event, None, None)
+            return Decoded(arrival, event, None, None)
         module = MODULES.get(arrival.queue)
         if module is not None and not self._decode_module(module, event):
             return None
         hits: set[int] | None = self._scanner.scan(event.log) if self._scanner is not None else None
         node = None
         if module is None:
-            node = self._decoding.decode(event, hits, follows_byte=self._follows_byte)
+            node = decoding.decode(event, hits, follows_byte=self._follows_byte)
             if node is not None and node.plugin == ENVELOPE:
                 hits = self._scanner.scan(event.log) if self._scanner is not None else None
-                node = self._decoding.decode(event, hits, follows_byte=True) or node
+                node = decoding.decode(event, hits, follows_byte=True) or node
             elif (
                 node is None or event.program_name is None or event.full_log[0] < 0x41
             ) and not _has_correct_header(event, node):
-                node, hits = self._repair_header(event, node, hits)
-        if event.replaced or event.refusal is not None:
-            self._note_replaced(event)
-        return Decoded(event, node, hits)
+                node, hits = self._repair_header(event, node, hits, decoding)
+        if event.replaced:
+            add_dynamic(event, REPLACED, b"%d" % event.replaced)
+        if event.refusal is not None and decoding is self._decoding:
+            self.state.modules.refuse(event, event.refusal)
+        return Decoded(arrival, event, node, hits)
 
     def _apply_rules(self, decoded: Decoded) -> Verdict:
-        event, node = decoded.event, decoded.node
+        event = decoded.event
         if event.at >= self.state.hour_ends_at and not self._is_log_test:
             self._begin_hour(event.at)
         if event.queue in ARCHIVED_ONLY:
             return Verdict(event=event)
-        if node is not None and event.decoder is not None and event.decoder.accumulates:
-            self.state.accumulator.accumulate(event)
-        walk = self.begin_walk(event, node, decoded.hits)
         if event.category == FORWARDED:
-            return self._forwarded_verdict(event, walk)
-        for root in self.program.roots:
+            return self._forwarded_verdict(event, self.begin_walk(event, decoded.node, decoded.hits))
+        self._accumulate(decoded)
+        fallback, node = self.program.fallback, decoded.node
+        if fallback is not None and (fallback.is_apart or (node is not None and not node.is_starter)):
+            return self._walk(fallback.first_roots, decoded) or self._fallback_verdict(fallback, decoded)
+        return self._walk(self.program.roots, decoded) or Verdict(event=event)
+
+    def _accumulate(self, decoded: Decoded) -> None:
+        event = decoded.event
+        if decoded.node is not None and event.decoder is not None and event.decoder.accumulates:
+            self.state.accumulator.accumulate(event)
+
+    def _walk(self, roots: list[RuleNode], decoded: Decoded) -> Verdict | None:
+        """Return the verdict of the rules below `roots`; None if no rule matches."""
+        event = decoded.event
+        walk = self.begin_walk(event, decoded.node, decoded.hits)
+        for root in roots:
             if root.rule.category == event.category:
                 answer = walk.check(root)
                 if answer is not None:
                     return self._verdict(event, answer, walk)
-        return Verdict(event=event)
+        return None
+
+    def _fallback_verdict(self, fallback: Fallback, first: Decoded) -> Verdict:
+        """Return the starter ruleset's verdict on an event without a rule.
+
+        An event that a decoder of the site has read keeps that decoder, unless a starter rule above level 0 needs its
+        own.
+        """
+        own = None if first.event.queue in MODULES else self._decode(first.arrival, self._fallback_decoding)
+        if own is not None and own.node is not None and own.event.category != FORWARDED:
+            self._accumulate(own)
+        else:
+            own = first.copy()
+        verdict = self._walk(fallback.roots, own) or Verdict(event=own.event)
+        is_taken = verdict.level > 0 or first.node is None or own.node is first.node
+        return verdict if is_taken else Verdict(event=first.event)
 
     def _forwarded_verdict(self, event: Event, walk: RuleWalk) -> Verdict:
         """Return the verdict of the rule that a forwarded alert names, without testing it.
@@ -171,14 +202,8 @@ class Analyzer:
             self._rules_by_id = {rule.info.id: rule for rule in loud}
         return self._rules_by_id.get(number)
 
-    def _note_replaced(self, event: Event) -> None:
-        if event.replaced:
-            add_dynamic(event, REPLACED, b"%d" % event.replaced)
-        if event.refusal is not None:
-            self.state.modules.refuse(event, event.refusal)
-
     def _repair_header(
-        self, event: Event, node: DecoderNode | None, hits: set[int] | None
+        self, event: Event, node: DecoderNode | None, hits: set[int] | None, decoding: Decoding
     ) -> tuple[DecoderNode | None, set[int] | None]:
         """Use the host and program of a header that `predecode` could not read; decode again if no decoder matched.
 
@@ -197,7 +222,7 @@ class Analyzer:
             return node, hits
         event.log, event.size = header.log, len(header.log)
         hits = self._scanner.scan(event.log) if self._scanner is not None else None
-        return self._decoding.decode(event, hits, follows_byte=header.follows_byte), hits
+        return decoding.decode(event, hits, follows_byte=header.follows_byte), hits
 
     def _decode_module(self, module: Decode, event: Event) -> bool:
         """Return False if the module's message is no event."""
@@ -351,9 +376,12 @@ def decoding_order(arrivals: Sequence[Arrival]) -> list[int]:
 class Decoded:
     """An event after the decoders and before the rules."""
 
-    __slots__ = ("event", "hits", "is_cut_short", "node")
+    __slots__ = ("arrival", "event", "hits", "is_cut_short", "node")
 
-    def __init__(self, event: Event, node: DecoderNode | None, hits: set[int] | None) -> None:
+    def __init__(
+        self, arrival: Arrival, event: Event, node: DecoderNode | None, hits: set[int] | None
+    ) -> None:
+        self.arrival = arrival
         self.event = event
         self.node = node
         self.hits = hits
@@ -361,7 +389,7 @@ class Decoded:
 
     def copy(self) -> Decoded:
         """Return a copy for a second analyzer, because rules mark events and add fields."""
-        copy = Decoded(self.event.copy(), self.node, self.hits)
+        copy = Decoded(self.arrival, self.event.copy(), self.node, self.hits)
         copy.is_cut_short = self.is_cut_short
         return copy
 

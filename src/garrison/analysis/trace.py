@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from garrison.analysis.decoders.decode import DecodeAttempt, Decoding
 from garrison.analysis.event import Arrival, Event, Verdict
 from garrison.analysis.memory_table import DEFAULT_BYTES
+from garrison.analysis.modules.dispatch import DECODERS as MODULES
 from garrison.analysis.patterns.languages import Pattern
 from garrison.analysis.patterns.work_limit import WORK_LIMIT
 from garrison.analysis.program import DecoderForest, DecoderNode, Program, Rule, RuleNode, Search, rule_paths
@@ -94,13 +95,17 @@ class TracingAnalyzer(Analyzer):
         )
         self._tracing = _TracedDecoding(program.decoders)
         self._decoding = self._tracing
+        self._fallback_tracing = (
+            _TracedDecoding(program.fallback.decoders) if program.fallback else self._tracing
+        )
+        self._fallback_decoding = self._fallback_tracing
         self._trace = Trace()
         self._above: dict[int, set[Rule]] = {}
         """For each rule id, the rules on its paths; `retrace` fills it."""
 
     def analyze_traced(self, arrival: Arrival) -> tuple[Verdict | None, Trace]:
         """Return the verdict and its trace."""
-        self._trace = self._tracing.trace = Trace()
+        self._trace = self._tracing.trace = self._fallback_tracing.trace = Trace()
         return self.analyze(arrival), self._trace
 
     def retrace(self, arrival: Arrival, verdict: Verdict, earlier: EarlierEvents) -> Trace:
@@ -109,14 +114,20 @@ class TracingAnalyzer(Analyzer):
         The memory is only read. A stateful condition counts as true if its rule is on the path to the verdict's rule.
         """
         if not self._above:
-            for path in rule_paths(self.program.roots):
+            for path in rule_paths(self.program.all_roots()):
                 self._above.setdefault(path[-1].info.id, set()).update(path)
-        trace = self._tracing.trace = Trace()
-        self.decode(arrival)
+        trace = self._tracing.trace = self._fallback_tracing.trace = Trace()
+        decoded = self.decode(arrival)
+        WORK_LIMIT.begin()
+        if (
+            decoded is not None
+            and decoded.event.decoder != verdict.event.decoder
+            and arrival.queue not in MODULES
+        ):
+            self._decode(arrival, self._fallback_decoding)
         held = self._above.get(verdict.rule.id if verdict.rule else -1, set())
         walk = _RetracedWalk(self, verdict.event, trace, held, earlier)
-        WORK_LIMIT.begin()
-        for root in self.program.roots:
+        for root in self.program.all_roots():
             if root.rule.category == verdict.event.category and walk.check(root) is not None:
                 break
         WORK_LIMIT.end()

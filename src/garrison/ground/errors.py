@@ -38,6 +38,8 @@ class Fault:
     expected: str
     is_warning: bool = False
     column: int = 0
+    drops_rule: bool = False
+    """True for a warning about a rule that is left out of the ruleset."""
 
     def __str__(self) -> str:
         kind = "warning" if self.is_warning else "error"

@@ -24,7 +24,7 @@ from garrison.ground.log import ProgramAdapter
 from garrison.ground.tasks import Stop, every
 from garrison.hosts.former_load import StoredStates
 from garrison.hosts.schema import store_path
-from garrison.pipeline.gaps import cut_problems
+from garrison.pipeline.gaps import cut_problems, left_out_problems, response_problems
 from garrison.pipeline.ruleset_store import LAST_GOOD, RulesetStore
 
 log = ProgramAdapter(__name__, "wazuh-analysisd")
@@ -49,6 +49,7 @@ class RulesetReloader:
         self.program = self._ruleset.first(config)
         state = new_state(self.program, _memory_bytes(config))
         self._memory.load(state, time.time())
+        self._check_ruleset(config)
         self._logged_cut_at = self._next_log_at = 0.0
         state.modules.former = StoredStates(store_path(home.root))
         self.analyzer = self._made(self.program, state)
@@ -57,6 +58,15 @@ class RulesetReloader:
 
     def _made(self, program: Program, state: State) -> Analyzer:
         return Analyzer(program, host_name=self._host_name, state=state)
+
+    def _check_ruleset(self, config: ManagerConfig) -> None:
+        responses = config.responding.responses
+        self._ruleset_problems = (
+            *left_out_problems(self.program),
+            *response_problems(self.program, responses),
+        )
+        for problem in self._ruleset_problems:
+            log.warning("%s", problem)
 
     @property
     def fault(self) -> str:
@@ -84,7 +94,7 @@ class RulesetReloader:
 
     def problems(self, at: float) -> tuple[str, ...]:
         """Return the gaps in detection, each as "fault: remedy". `at` is the time in seconds since 1970."""
-        return tuple(cut_problems(self.analyzer.state.table.cuts(), at))
+        return (*self._ruleset_problems, *cut_problems(self.analyzer.state.table.cuts(), at))
 
     # -- reloading
 
@@ -113,12 +123,14 @@ class RulesetReloader:
                 program = await asyncio.to_thread(self._ruleset.load, config)
             except RuleError:
                 log.error("The ruleset on disk is not used; the one that was loaded before stays in use")
+                self._check_ruleset(config)
                 return False
             self._config = config
             state = transferred(self.analyzer.state, self.program, program, _memory_bytes(config))
             self.program = program
             self.analyzer = self._made(program, state)
             self.swap(self.analyzer)
+            self._check_ruleset(config)
         log.info("Ruleset reloaded: %d rules", program.rule_count)
         return True
 

@@ -1,4 +1,4 @@
-"""Describes gaps in detection for the status and the log. Pure."""
+"""Describes gaps in detection for the status, the log and `garrison check-rules`. Pure."""
 
 from __future__ import annotations
 
@@ -7,6 +7,9 @@ from collections.abc import Iterable, Iterator
 
 from garrison.analysis import memory_table
 from garrison.analysis.memory_table import STORED, Cut
+from garrison.analysis.patterns.languages import RegexPattern
+from garrison.analysis.program import Program
+from garrison.config.model import ResponseConfig
 from garrison.ground.log import printable
 
 CUT_SHOWN_FOR_S = 3_600.0
@@ -42,6 +45,29 @@ def cut_problems(cuts: Iterable[Cut], at: float) -> Iterator[str]:
     if len(losses) > MAX_SENDERS:
         others = len(losses) - MAX_SENDERS
         yield f"the memory of detection is full, and at least {others} more senders lost entries: {_REMEDY}"
+
+
+def left_out_problems(program: Program) -> Iterator[str]:
+    """Yield a problem if rules of the files are not in the program."""
+    if program.left_out:
+        first = next((fault for fault in program.warnings if fault.drops_rule), None)
+        place = "" if first is None else f", the first at {printable(first.path, 200)} line {first.line}"
+        rules = "1 rule is" if program.left_out == 1 else f"{program.left_out} rules are"
+        yield f"{rules} left out of the ruleset{place}: garrison check-rules names the reasons"
+
+
+def response_problems(program: Program, responses: Iterable[ResponseConfig]) -> Iterator[str]:
+    """Yield a problem for each active response whose `<rules_id>` or `<rules_group>` selects no loaded rule."""
+    infos = [*(rule.info for rule in program.rules), *program.sigma.rules.values()]
+    ids, groups = {info.id for info in infos}, {info.groups for info in infos}
+    groups |= {f"sigma,sigma_{uuid},".encode() for uuid in program.sigma.rules}
+    for response in responses:
+        start = f"the active response {printable(response.name)} names no loaded rule"
+        if response.rules_id and ids.isdisjoint(response.rules_id):
+            named = ", ".join(map(str, response.rules_id[:10]))
+            yield f"{start} in <rules_id> ({named}): use ids that garrison logtest shows for your logs"
+        if response.rules_group and not any(map(RegexPattern(response.rules_group.encode()).test, groups)):
+            yield f"{start} in <rules_group>: use a group that garrison logtest shows for your logs"
 
 
 def _sender_name(sender: bytes) -> str:

@@ -67,6 +67,11 @@ class RulesetStore:
             log.warning("%s", warning)
         if len(program.warnings) > MAX_LOGGED:
             log.warning("%d further warnings about the ruleset", len(program.warnings) - MAX_LOGGED)
+        if program.moved_ids:
+            log.info(
+                "%d starter rules have another id, because your rules use theirs; see garrison check-rules",
+                len(program.moved_ids),
+            )
         self._keep(source)
         return program
 

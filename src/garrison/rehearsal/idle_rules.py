@@ -53,7 +53,7 @@ def rule_positions(program: Program) -> tuple[RulePosition, ...]:
     """Return all positions of the rule tree, parents first."""
     fields = _decoder_fields(program)
     positions = []
-    for path in rule_paths(program.roots):
+    for path in rule_paths(program.all_roots()):
         rule = path[-1]
         decoder = next((each.decoded_as for each in reversed(path) if each.decoded_as), None)
         has_alias = any(each.aliases for each in path[:-1])  # an alias above may give any field
@@ -73,7 +73,7 @@ def rule_positions(program: Program) -> tuple[RulePosition, ...]:
 def _decoder_fields(program: Program) -> dict[str | bytes, _Fields]:
     """Return the fields that decoders can give, by the decoder's name (bytes) and by its category (text)."""
     found: dict[str | bytes, _Fields] = dict.fromkeys((*INTERNAL_NAMES, "ossec"))
-    for root in (*program.decoders.named, *program.decoders.unnamed):
+    for root in program.all_decoders():
         family = (root, *root.children)
         is_open = any(node.plugin for node in family)
         given = {word.static or word.name.lower() for node in family for word in node.order}

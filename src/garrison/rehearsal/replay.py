@@ -247,7 +247,7 @@ def _compared_rules(old: dict[int, _WrittenRule], new: dict[int, _WrittenRule]) 
 def _neighbors(program: Program, edited: Sequence[int]) -> dict[int, set[int]]:
     """Map each rule to the edited rules whose parent it is or lies below: its events came close to these rules."""
     watched = set(edited[:MAX_WATCHED])
-    paths = [[rule.info.id for rule in path] for path in rule_paths(program.roots)]
+    paths = [[rule.info.id for rule in path] for path in rule_paths(program.all_roots())]
     children: dict[int, set[int]] = defaultdict(set)
     for path in paths:
         if path[-1] in watched and len(path) > 2:  # every event comes close to the child of a root

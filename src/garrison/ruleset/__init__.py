@@ -9,6 +9,9 @@ from pathlib import Path
 
 FOLDER = Path(__file__).parent
 
+NAMES = frozenset(path.name for path in FOLDER.glob("*/*.xml"))
+"""The names of its files. A file with such a name belongs to the starter ruleset, in whichever folder it lies."""
+
 FORMER_NAMES = (
     *(
         f"decoders/{name}.xml"

@@ -166,7 +166,7 @@ def test_duplicates() -> None:
     rules = child(101, "<match>a</match>") + child(101, "<match>b</match>")
     assert Lab(rules).ids("a", "b") == [101, 100]
     assert told(rules) == [
-        "my.xml:1: warning: rule 101: defined twice: this one is left out; it is defined at my.xml:1, which stays; or add "
+        "my.xml:1: warning: rule 101: defined twice: the rule is left out; it is defined at my.xml:1, which stays; or add "
         'overwrite="yes"'
     ]
     assert "rule 1: defined twice" in told(rule(1, ""))[0]

@@ -56,11 +56,26 @@ def test_hostile_bytes_are_shown_as_text(tmp_path: Path, capsys: pytest.CaptureF
 
 
 def test_warnings_alone_are_no_failure(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    rules = '<rule id="100001" level="5"><if_sid>7</if_sid><description>x</description></rule>'
+    rules = '<rule id="100001" level="5"><if_sid>1,7</if_sid><description>x</description></rule>'
     status, out, told = check(tmp_path, rules, capsys)
-    assert (status, out) == (0, "1 rule of 1 file loaded, 0 errors, 1 warning\n")
+    assert (status, out) == (0, "2 rules of 1 file loaded, 0 errors, 1 warning\n")
     assert told.splitlines()[0].startswith("rules/a.xml:3: warning: rule 100001: its parent 7 is not loaded")
     assert check(tmp_path, rules, capsys, "--quiet") == (0, out, "")
+
+
+@pytest.mark.parametrize(
+    "inside",
+    ["<if_sid>7</if_sid>", "<if_sid>x</if_sid>", "<if_group>none</if_group>",
+     '<list field="srcip">etc/lists/none</list>', "<category>ids</category>"],
+)  # fmt: skip
+def test_a_rule_that_is_left_out_fails_the_check(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], inside: str
+) -> None:
+    rules = f'<rule id="100001" level="5">{inside}<description>x</description></rule>'
+    rules += '<rule id="100002" level="5"><if_sid>100001</if_sid><description>x</description></rule>'
+    status, out, told = check(tmp_path, rules, capsys, "--quiet")
+    assert (status, out) == (1, "1 rule of 1 file loaded, 0 errors, 1 warning; 2 rules left out\n")
+    assert "rule 100001: " in told and ": the rule is left out" in told
 
 
 def test_folders_without_a_ruleset(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -1,5 +1,7 @@
 """Links decoders, in loading order, to two lists of roots with children. Pure.
 
+The starter ruleset and the site each have a forest. A parent's name means a root of the same forest; a site's decoder
+finds a starter root only if the site has none of that name.
 Source: spec/analysis.md 6.1, 6.3; spec/analysis-1-decoding.md 4.6.
 """
 
@@ -11,6 +13,7 @@ from dataclasses import replace
 from garrison.analysis.decoders.file import DecoderText
 from garrison.analysis.fault_report import FaultReport, shown
 from garrison.analysis.program import AFTER_REGEX, DecoderForest, DecoderNode
+from garrison.analysis.starter import is_starter
 
 INTERNAL_NAMES = frozenset(
     [b"rootcheck", b"syscheck_integrity_changed", b"syscheck_new_entry", b"syscheck_deleted"]
@@ -24,11 +27,13 @@ INTERNAL_NAMES = frozenset(
 
 
 class ForestBuilder:
-    """Collects decoders one by one, in loading order."""
+    """Collects decoders one by one: those of the starter ruleset, then the site's in loading order."""
 
     def __init__(self) -> None:
-        self._forest = DecoderForest()
-        self._roots: dict[bytes, list[DecoderNode]] = {}
+        self.site = DecoderForest()
+        self.starter = DecoderForest()
+        self._site_roots: dict[bytes, list[DecoderNode]] = {}
+        self._starter_roots: dict[bytes, list[DecoderNode]] = {}
 
     def add(self, decoder: DecoderText, report: FaultReport, missing: Collection[bytes] = ()) -> None:
         """Add `decoder` to the forest, or add a fault to `report`.
@@ -37,11 +42,15 @@ class ForestBuilder:
         """
         node = decoder.node
         assert node is not None
+        node.is_starter = is_starter(decoder.path)
+        forest, roots = (
+            (self.starter, self._starter_roots) if node.is_starter else (self.site, self._site_roots)
+        )
         if decoder.parent is None:
-            (self._forest.unnamed if node.program_name is None else self._forest.named).append(node)
-            self._roots.setdefault(node.written_name, []).append(node)
+            (forest.unnamed if node.program_name is None else forest.named).append(node)
+            roots.setdefault(node.written_name, []).append(node)
             return
-        parents = self._roots.get(decoder.parent)
+        parents = roots.get(decoder.parent) or self._starter_roots.get(decoder.parent)
         if not parents:
             if decoder.parent in missing:
                 return
@@ -84,20 +93,34 @@ class ForestBuilder:
                 return
             for each in earlier:
                 each.goes_on = True
-        parent.children.append(node)
+        parent.children.insert(_place_among(parent, node, earlier), node)
 
-    def forest(self) -> DecoderForest:
-        """Return all roots."""
-        return self._forest
+    def joined(self) -> DecoderForest:
+        """Return the roots of both forests, the site's first."""
+        site, starter = self.site, self.starter
+        return DecoderForest(named=site.named + starter.named, unnamed=site.unnamed + starter.unnamed)
 
 
-def decoder_names(forest: DecoderForest) -> frozenset[bytes]:
+def _place_among(parent: DecoderNode, node: DecoderNode, earlier: list[DecoderNode]) -> int:
+    """Return the position of a new child. Below a starter root, a site's child with `<prematch>` comes before the
+    starter's children. One without it stays last, because it would take all lines.
+    """
+    children = parent.children
+    if node.is_starter or not parent.is_starter:
+        return len(children)
+    if earlier:
+        return children.index(earlier[-1]) + 1
+    starters = (place for place, child in enumerate(children) if child.is_starter)
+    return len(children) if node.prematch is None else next(starters, len(children))
+
+
+def decoder_names(roots: Iterable[DecoderNode]) -> frozenset[bytes]:
     """Return every name that `decoded_as` may use."""
-    return INTERNAL_NAMES | frozenset(node.info.name for node in all_nodes(forest))
+    return INTERNAL_NAMES | frozenset(node.info.name for node in all_nodes(roots))
 
 
-def all_nodes(forest: DecoderForest) -> Iterable[DecoderNode]:
+def all_nodes(roots: Iterable[DecoderNode]) -> Iterable[DecoderNode]:
     """Yield roots and their children; a child of several roots comes several times."""
-    for root in (*forest.named, *forest.unnamed):
+    for root in roots:
         yield root
         yield from root.children

@@ -66,7 +66,7 @@ class RuleDraft:
 
     def skip(self, spot: Spot, found: str, expected: str) -> None:
         """Leave the rule out, with a warning."""
-        self.report.warn(spot, f"{found}: the rule is left out", expected)
+        self.report.leave_out(spot, found, expected)
         self.rule.is_skipped = True
 
 

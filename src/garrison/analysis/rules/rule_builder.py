@@ -105,8 +105,8 @@ class RuleBuilder:
             if table is None:
                 table = self._lists.get(condition.name.removesuffix(".cdb"))
             if table is None:
-                found = f"list {condition.name!r} is not configured: the rule is left out"
-                report.warn(condition.spot, found, "add a <list> of exactly that name to <ruleset>")
+                found = f"list {condition.name!r} is not configured"
+                report.leave_out(condition.spot, found, "add a <list> of exactly that name to <ruleset>")
                 return None
             tests.append(_list_test(condition, table))
         for condition in text.lists[:-MAX_EFFECTIVE_LISTS]:

@@ -11,28 +11,35 @@ from hashlib import blake2b
 from itertools import islice
 from operator import itemgetter
 
+from garrison.analysis.event import STATIC_FIELDS
 from garrison.analysis.fault_report import FaultReport, shown
 from garrison.analysis.patterns import osmatch
 from garrison.analysis.program import Rule, RuleNode, Search, Test
 from garrison.analysis.rules.rule_builder import RuleBuilder, weight
 from garrison.analysis.rules.text import RuleText
 from garrison.analysis.source import Thresholds
+from garrison.analysis.starter import ROOT_IDS, is_starter
 
-ROOT_IDS = 10
-"""Rules with smaller ids are roots, fixed by the specification."""
 _NOT_OVERWRITTEN = ("if_sid", "if_level", "if_group", "matched_sid", "matched_group")
 """Options that an overwriting rule cannot change."""
 
 
 class TreeBuilder:
-    """Adds rules one by one, in loading order."""
+    """Adds rules one by one, in loading order.
+
+    With `keeps_apart`, the starter rules and all below them are a fallback. A site's rule then selects them by group or
+    level only if it selects no other rule, so that they cannot change the counts of the site's rules.
+    """
 
     def __init__(
         self,
         thresholds: Thresholds,
         decoder_names: frozenset[bytes],
         lists: Mapping[str, Mapping[bytes, bytes]],
+        *,
+        keeps_apart: bool = False,
     ) -> None:
+        self._keeps_apart = keeps_apart
         self._builder = RuleBuilder(thresholds, lists)
         self._decoder_names = decoder_names
         self._roots: list[RuleNode] = []
@@ -72,34 +79,35 @@ class TreeBuilder:
         """The names of the event lists that composite rules read; complete after `link`."""
         return self._windows
 
-    def add(self, text: RuleText, report: FaultReport) -> None:
-        """Add a rule to the tree, or add a fault to `report`."""
+    def add(self, text: RuleText, report: FaultReport) -> bool:
+        """Add a rule to the tree. Return False if it is left out; `report` or that of its parent then has the reason."""
         if text.is_skipped:
-            return
+            return False
         report.about = f"rule {text.id}"
-        self._add(text, report)
+        is_added = self._add(text, report)
         report.about = ""
+        return is_added
 
-    def _add(self, text: RuleText, report: FaultReport) -> None:
+    def _add(self, text: RuleText, report: FaultReport) -> bool:
         known = self._texts.get(text.id)
         if known is not None and not text.overwrites:
             first = f"it is defined at {known.path}:{known.spot.line}, which stays"
-            report.warn(text.spot, "defined twice: this one is left out", f'{first}; or add overwrite="yes"')
-            return
+            report.leave_out(text.spot, "defined twice", f'{first}; or add overwrite="yes"')
+            return False
         if not self._has_decoders(text, report):
-            return
+            return False
         lookups = self._builder.lookups(text, report)
         if lookups is None:
             self._broken.add(text.id)
-            return
+            return False
         if known is not None and text.id >= ROOT_IDS:
             self._overwrite(text, lookups, report)
-            return
+            return True
         if text.overwrites and known is None:
             report.warn(
                 text.spot, "it overwrites no rule and is added as a new one", "use the id of an earlier rule"
             )
-        self._place_new(text, lookups, report)
+        return self._place_new(text, lookups, report)
 
     def _has_decoders(self, text: RuleText, report: FaultReport) -> bool:
         missing = [(name, spot) for name, spot in text.decoders if name not in self._decoder_names]
@@ -112,13 +120,16 @@ class TreeBuilder:
 
     # -- placing ----------------------------------------------------------------------------------------------------
 
-    def _place_new(self, text: RuleText, lookups: tuple[Test, ...], report: FaultReport) -> None:
+    def _place_new(self, text: RuleText, lookups: tuple[Test, ...], report: FaultReport) -> bool:
         number = len(self.rules)
         self._weights[number] = weight(text)
         rule = self._builder.rule(text, number, lookups, None, shows_frequency=text.is_composite)
         parents = self._parents(text, rule, report)
         if not parents and text.id >= ROOT_IDS:
-            return
+            self._broken.add(text.id)
+            return False
+        if self._keeps_apart and parents:
+            rule.is_fallback = is_starter(text.path) or all(parent.rule.is_fallback for parent in parents)
         self.rules.append(rule)
         self._feeds[number] = []
         if text.id < ROOT_IDS:
@@ -128,6 +139,7 @@ class TreeBuilder:
             self._insert(RuleNode(rule), parent)
         self._texts.setdefault(text.id, text)
         rule.search = self._search(text, rule)
+        return True
 
     def _parents(self, text: RuleText, rule: Rule, report: FaultReport) -> list[RuleNode]:
         """Return the parent nodes; none after a warning. The order of the checks decides between several options."""
@@ -143,26 +155,22 @@ class TreeBuilder:
             return self._parents_by_id(text, sids, report)
         if text.if_level is not None:
             wanted = text.if_level * 100
-            found = [node for node in self._nodes if self._weights[node.rule.number] >= wanted > 0]
-            if not found:
-                report.warn(
-                    spot,
-                    "no rule has that level or more: the rule is left out",
-                    "use the level of an earlier rule",
-                )
-            return found
+            nodes = _preferred(
+                [node for node in self._nodes if self._weights[node.rule.number] >= wanted > 0]
+            )
+            if not nodes:
+                report.leave_out(spot, "no rule has that level or more", "use the level of an earlier rule")
+            return nodes
         if group is not None:
-            found = self._in_group(group)
-            if not found:
-                what = f"no earlier rule has a group like {shown(group)!r}"
-                report.warn(spot, f"{what}: the rule is left out", "use a part of an earlier rule's groups")
-            return found
+            nodes = _preferred(self._in_group(group))
+            if not nodes:
+                reason = f"no earlier rule has a group like {shown(group)!r}"
+                report.leave_out(spot, reason, "use a part of an earlier rule's groups")
+            return nodes
         root = next((node for node in self._roots if node.rule.category == rule.category), None)
         if root is None:
-            found_text = (
-                f"no root rule (id below {ROOT_IDS}) has category {rule.category}: the rule is left out"
-            )
-            report.warn(text.spot, found_text, "add a parent with <if_sid>, or the file with the root rules")
+            reason = f"no root rule (id below {ROOT_IDS}) has category {rule.category}"
+            report.leave_out(text.spot, reason, "add a parent with <if_sid>, or the file with the root rules")
         return [] if root is None else [root]
 
     def _in_group(self, wanted: bytes) -> list[RuleNode]:
@@ -185,9 +193,7 @@ class TreeBuilder:
                 f"its parent{several} {', '.join(map(str, missing))} {'are' if several else 'is'} not loaded"
             )
             expected = "use an earlier rule: one above it, or one in a file that sorts before"
-            report.warn(text.parent_spot, found + ("" if parents else ": the rule is left out"), expected)
-        if not parents:
-            self._broken.add(text.id)
+            (report.warn if parents else report.leave_out)(text.parent_spot, found, expected)
         return parents
 
     def _nodes_of(self, sid: int) -> list[RuleNode]:
@@ -234,10 +240,11 @@ class TreeBuilder:
         elif text.matched_group is not None:
             window = self._new_window(text.id, b"group " + text.matched_group)
             fits = osmatch.compile_match(text.matched_group).test
-            for each in self.rules:
-                if fits(each.info.groups):
-                    nodes = sum(node.rule is each for node in self._by_id.get(each.info.id, []))
-                    self._feeds[each.number] += [window] * nodes
+            counted = [earlier for earlier in self.rules if fits(earlier.info.groups)]
+            for earlier in counted:
+                if rule.is_fallback or not earlier.is_fallback:
+                    nodes = sum(node.rule is earlier for node in self._by_id.get(earlier.info.id, []))
+                    self._feeds[earlier.number] += [window] * nodes
         self._searched[rule.number] = window
         return self._builder.search(text, window) if text.searches else None
 
@@ -262,6 +269,7 @@ class TreeBuilder:
         rule = self._builder.rule(
             text, old.number, lookups, old, shows_frequency=old.number in self._searched
         )
+        rule.is_fallback = old.is_fallback
         if old.number in self._searched and text.searches:
             rule.search = self._builder.search(text, self._searched[old.number])
         for name in _NOT_OVERWRITTEN:
@@ -286,3 +294,43 @@ class TreeBuilder:
             rule.feeds = (own,) if own is not None else tuple(self._feeds[rule.number])
             if own is not None:  # events of a changed rule no longer count
                 self._windows[own] = (self._windows[own][0], blake2b(rule.definition, digest_size=8).digest())
+
+    def take_fallback(self, site_decoders: Container[bytes]) -> list[RuleNode]:
+        """Move the starter rules from the roots to a second set of roots, and return these.
+
+        The site's top rules stand there too if the starter's decoders can make them match: they name such a decoder,
+        or they read fields of any decoder.
+        """
+        roots = []
+        for root in self._roots:
+            children = [
+                child
+                for child in root.children
+                if child.rule.is_fallback or _needs_decoder(child.rule, site_decoders)
+            ]
+            root.children = [child for child in root.children if not child.rule.is_fallback]
+            roots.append(RuleNode(root.rule, children))
+        return roots
+
+    def without_general_rules(self) -> list[RuleNode]:
+        """Return roots that lack the starter rules for log lines of any decoder, such as the one for error words."""
+
+        def is_general(rule: Rule) -> bool:
+            return is_starter(rule.info.path) and rule.decoded_as is None and rule.category == "syslog"
+
+        return [
+            RuleNode(root.rule, [node for node in root.children if not is_general(node.rule)])
+            for root in self._roots
+        ]
+
+
+def _needs_decoder(rule: Rule, site_decoders: Container[bytes]) -> bool:
+    if rule.decoded_as is not None:
+        return rule.decoded_as not in site_decoders
+    subjects = (condition.subject for condition in rule.conditions)
+    return any(isinstance(subject, bytes) or subject in (*STATIC_FIELDS, "user") for subject in subjects)
+
+
+def _preferred(nodes: list[RuleNode]) -> list[RuleNode]:
+    """Return the nodes outside of the fallback; all if there are none."""
+    return [node for node in nodes if not node.rule.is_fallback] or nodes

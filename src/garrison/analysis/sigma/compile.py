@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Container, Mapping
+from dataclasses import replace
 
 from garrison.analysis.event import MitreMark, RuleInfo, SigmaMatch
 from garrison.analysis.sigma.conditions import RecordTest, compile_formula
@@ -77,7 +78,7 @@ class _SigmaBuilder:
             self._correlations[rule.uuid] = logic
         elif not is_known_source(logic.source):
             # No error, because a newer node may have written the set during an upgrade.
-            self.faults.append(_fault(info, f"left out, the log source {logic.source[:60]!r} is unknown"))
+            self.faults.append(_left_out(info, f"the log source {logic.source[:60]!r} is unknown"))
             return
         else:
             try:
@@ -92,8 +93,8 @@ class _SigmaBuilder:
         correlations = in_counting_order(self._correlations, self._tests)
         for uuid in self._correlations:
             if uuid not in correlations:
-                reason = "left out, the correlation counts a missing rule or itself"
-                self.faults.append(_fault(self._rules.pop(uuid), reason))
+                reason = "the correlation counts a missing rule or itself"
+                self.faults.append(_left_out(self._rules.pop(uuid), reason))
         counted = {(each.uuid, logic.generate) for logic in correlations.values() for each in logic.rules}
         return SigmaProgram(
             rules=self._rules,
@@ -114,6 +115,10 @@ class _SigmaBuilder:
 def _fault(info: RuleInfo, text: str, *, is_warning: bool = True) -> Fault:
     found = f"Sigma rule {info.id}: {text}"
     return Fault(path=info.path, line=info.line, found=found, expected="", is_warning=is_warning)
+
+
+def _left_out(info: RuleInfo, reason: str) -> Fault:
+    return replace(_fault(info, f"left out, {reason}"), drops_rule=True)
 
 
 def _info_of(rule: ConvertedRule, path: str, line: int, thresholds: Thresholds) -> RuleInfo:

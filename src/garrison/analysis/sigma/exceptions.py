@@ -21,6 +21,7 @@ class SigmaExceptions:
     def __init__(self, program: SigmaProgram, tree_ids: Container[int]) -> None:
         self._uuids = {info.id: uuid for uuid, info in program.rules.items()}
         self._tree_ids = tree_ids
+        self.left_out = 0
         self.by_uuid: dict[str, list[tuple[Test, ...]]] = {}
 
     def takes(self, rule: RuleText, report: FaultReport) -> bool:
@@ -30,8 +31,9 @@ class SigmaExceptions:
         if not uuids or any(parent in self._tree_ids for parent in parents):
             return False
         if advice := _advice(rule):
-            found = f"rule {rule.id}: it is no valid exception to a Sigma rule and is left out"
-            report.warn(rule.parent_spot, found, advice)
+            found = f"rule {rule.id}: it is no valid exception to a Sigma rule"
+            report.leave_out(rule.parent_spot, found, advice)
+            self.left_out += 1
         else:
             for uuid in uuids:
                 self.by_uuid.setdefault(uuid, []).append(tuple([each.test for each in rule.conditions]))

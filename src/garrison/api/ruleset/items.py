@@ -5,6 +5,7 @@ Source: spec/api.md 2.6.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
@@ -14,6 +15,7 @@ import msgspec
 from garrison.analysis.rules.cdb import read_list
 from garrison.analysis.sigma.model import decode_set
 from garrison.analysis.source import SourceFile
+from garrison.analysis.starter import is_starter, moved_ids
 from garrison.analysis.syntax import RuleElementNode, read_elements
 from garrison.ground.errors import RuleError
 
@@ -70,6 +72,28 @@ def rules_of(file: RulesetFile) -> list[Item]:
             names = _words(root.attribute("name") or b"")
             found += [_rule(child, names, file) for child in root.children if child.name.lower() == "rule"]
     return [rule for rule in found if rule is not None]
+
+
+def with_moved_ids(rules: list[Item]) -> list[Item]:
+    """The rules with the ids that alerts show: a starter rule has another one where a site's rule uses its own."""
+    loaded = [
+        rule for rule in rules if rule["status"] == "enabled" and rule["details"].get("overwrite") != "yes"
+    ]
+    moved = moved_ids(
+        [rule["id"] for rule in loaded if is_starter(rule["filename"])],
+        [rule["id"] for rule in loaded if not is_starter(rule["filename"])],
+    )
+    return [_moved(rule, moved) if moved and is_starter(rule["filename"]) else rule for rule in rules]
+
+
+def _moved(rule: Item, moved: dict[int, int]) -> Item:
+    details = dict(rule["details"])
+    for name in ("if_sid", "if_matched_sid"):
+        if isinstance(details.get(name), str):
+            details[name] = re.sub(
+                "[0-9]{1,6}", lambda id_: str(moved.get(int(id_[0]), id_[0])), details[name]
+            )
+    return {**rule, "id": moved.get(rule["id"], rule["id"]), "details": details}
 
 
 def sigma_rules_of(file: RulesetFile) -> list[Item]:

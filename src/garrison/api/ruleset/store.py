@@ -135,7 +135,7 @@ class RulesetFiles:
             found += known[1]
         while len(self._parsed) > MAX_PARSED:
             self._parsed.popitem(last=False)
-        return found
+        return items.with_moved_ids(found) if kind == "rules" else found
 
 
 def _is_plain(path: Path) -> bool:

@@ -15,7 +15,7 @@ from garrison.config.load import load_text
 from garrison.config.xml import decode_xml
 from garrison.ground.errors import ConfigError, StoreError, error_text
 from garrison.registry.takeover_store import Takeover, keys_text
-from garrison.ruleset import FOLDER, FORMER_NAMES
+from garrison.ruleset import FORMER_NAMES, NAMES
 from garrison.shared.local_store import LocalStore
 from garrison.shared.manifest import kind_of
 from garrison.wire.client_keys import decode_key_file
@@ -74,7 +74,7 @@ def _stock_ruleset(source: Path, excluded: Container[str], own: Container[str]) 
 
     Files with an `excluded` path stay behind. A file with the name of an `own` one gets a name that is loaded before it.
     """
-    ours = {path.name for path in FOLDER.glob("*/*.xml")} | {Path(name).name for name in FORMER_NAMES}
+    ours = NAMES | {Path(name).name for name in FORMER_NAMES}
     found = {}
     for folder, place in STOCK_FOLDERS.items():
         for path in sorted((source / folder).rglob("*")):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 from garrison.analysis.compile import compile_program
@@ -12,7 +13,9 @@ from garrison.analysis.source import Source
 from garrison.cli.fault_text import source_lines, with_source_line
 from garrison.cluster.control.client import find_home
 from garrison.config.load import load_manager
-from garrison.ground.errors import ConfigError, RuleError
+from garrison.config.model import ManagerConfig
+from garrison.ground.errors import ConfigError, Fault, RuleError
+from garrison.pipeline.gaps import response_problems
 from garrison.ruleset import FOLDER
 
 
@@ -25,13 +28,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="a folder with decoders/, rules/ and lists/, or a node's home folder",
     )
     parser.add_argument("--home", help="home folder to check (default: GARRISON_HOME)")
-    parser.add_argument("-q", "--quiet", action="store_true", help="print errors only, no warnings")
+    parser.add_argument(
+        "-q", "--quiet", action="store_true", help="print only errors and rules that are left out"
+    )
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Return 1 after an error; warnings alone give 0."""
+    """Return 1 after an error, a rule that is left out, or a response without a rule; other warnings give 0."""
     try:
-        source = _source(arguments)
+        source, config = _source(arguments)
     except (RuleError, ConfigError) as error:
         for fault in error.faults:
             print(fault, file=sys.stderr)
@@ -41,47 +46,58 @@ def run(arguments: argparse.Namespace) -> int:
     try:
         program = compile_program(source, filters=False)
     except RuleError as error:
-        faults, rules = error.faults, 0
-    else:
-        faults, rules = program.warnings, program.rule_count
+        print(f"{_print_faults(error.faults, source, arguments.quiet)}: the ruleset does not load")
+        return 1
+    counts = _print_faults(program.warnings, source, arguments.quiet, program.rule_count)
+    if not arguments.quiet:
+        for old, new in program.moved_ids.items():
+            print(f"Your rule {old} has the id of a starter rule. That rule now has the id {new}.")
+    idle = [*response_problems(program, config.responding.responses)] if config is not None else []
+    for problem in idle:
+        print(f"error: {problem}", file=sys.stderr)
+    if program.left_out:
+        counts += f"; {_count(program.left_out, 'rule')} left out"
+    if idle:
+        counts += f"; {_count(len(idle), 'active response')} without a rule"
+    print(counts)
+    return int(bool(program.left_out or idle))
+
+
+def _print_faults(faults: Sequence[Fault], source: Source, is_quiet: bool, rules: int | None = None) -> str:
+    """Print the faults, and return their sum. `rules` is the number of loaded rules; None if the ruleset is broken."""
     texts = source_lines(source)
     for fault in faults:
-        if not (fault.is_warning and arguments.quiet):
+        if not (fault.is_warning and is_quiet) or fault.drops_rule:
             print(with_source_line(fault, texts), file=sys.stderr)
     errors = sum(not fault.is_warning for fault in faults)
     counts = f"{_count(errors, 'error')}, {_count(len(faults) - errors, 'warning')}"
     files = _count(len(source.decoders) + len(source.rules), "file")
-    if errors:
-        print(f"{counts} in {files}: the ruleset does not load")
-        return 1
-    print(f"{_count(rules, 'rule')} of {files} loaded, {counts}")
-    return 0
+    return f"{counts} in {files}" if rules is None else f"{_count(rules, 'rule')} of {files} loaded, {counts}"
 
 
-def _source(arguments: argparse.Namespace) -> Source | None:
-    """Return the files to check; None after printing why there are none."""
+def _source(arguments: argparse.Namespace) -> tuple[Source | None, ManagerConfig | None]:
+    """Return the files to check, and the configuration of a home. The files are None after printing why."""
     folder = Path(arguments.folder) if arguments.folder else None
     if folder is None or (folder / "etc/ossec.conf").is_file():
-        home = find_home(str(folder) if folder is not None else arguments.home)
-        return _home_source(home)
+        return _home_source(find_home(str(folder) if folder is not None else arguments.home))
     if not folder.is_dir():
         print(f"{folder}: not a folder", file=sys.stderr)
-        return None
+        return None, None
     if not (folder / "ruleset.json").is_file() and not (folder / "rules").is_dir():
         print(f"{folder}: it has no rules/, no ruleset.json and no etc/ossec.conf", file=sys.stderr)
-        return None
-    return load_folder(folder)
+        return None, None
+    return load_folder(folder), None
 
 
 def installed_source(home: Path) -> Source:
     """Return the ruleset of a node's home folder; the starter ruleset if the folder has no configuration."""
-    return _home_source(home) if (home / "etc/ossec.conf").is_file() else load_folder(FOLDER)
+    return _home_source(home)[0] if (home / "etc/ossec.conf").is_file() else load_folder(FOLDER)
 
 
-def _home_source(home: Path) -> Source:
+def _home_source(home: Path) -> tuple[Source, ManagerConfig]:
     config = load_manager(home).config
     timeframe_s = config.internal.analysisd_default_timeframe_s
-    return load_ruleset(config.ruleset, config.alerts, home, timeframe_s=timeframe_s)
+    return load_ruleset(config.ruleset, config.alerts, home, timeframe_s=timeframe_s), config
 
 
 def _count(number: int, noun: str) -> str:
