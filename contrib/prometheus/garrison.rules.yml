@@ -101,6 +101,13 @@ groups:
           summary: "{{ $labels.instance }} dropped entries of {{ $labels.memory }}"
           description: Rules may miss events. Read garrison cluster status and logs/ossec.log.
 
+      - alert: GarrisonHostDataDropped
+        expr: increase(garrison_host_drops_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} dropped data about hosts: {{ $labels.reason }}"
+          description: Inventories or alerts about vulnerabilities may be incomplete. Read logs/ossec.log.
+
       - alert: GarrisonResponsesMissed
         expr: increase(garrison_responses_total{outcome!="sent"}[15m]) > 0
         labels: {severity: warning}

@@ -100,3 +100,12 @@ class HostLab:
         """Return one column of a host's present rows, in the order of their keys."""
         with self.read() as hosts:
             return [row.cells[name] for row in sorted(hosts.rows(table, [agent]))]
+
+
+def damage_table(lab: HostLab, name: str) -> None:
+    """Overwrite the first page of one SQL table with zeros, as a faulty disk may."""
+    (page,) = lab.db.execute("SELECT rootpage FROM sqlite_schema WHERE name = ?", (name,)).fetchone()
+    lab.db.close()
+    with lab.path.open("r+b") as file:
+        file.seek((page - 1) * 4096)
+        file.write(bytes(4096))

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
+from garrison.agent.inventory.tables import ScannedInventoryTable, keyed_rows
 from garrison.agent.states.table import ScannedRow, ScannedTable, compact_json, decode_reply, sha1_hex
 from garrison.hosts.reader_load import read_hosts
 from garrison.hosts.tables import FILES
-from tests.hosts.lab import row_event
+from tests.hosts.lab import START, HostLab, row_event
 
 
 class PlayedHost:
@@ -49,3 +51,24 @@ class PlayedHost:
         with read_hosts(path) as hosts:
             stored = {row.key: row.checksum for row in hosts.rows(FILES, [self.number])}
         return stored == {key: row.checksum for key, row in self.table.rows.items()}
+
+
+def started_table(name: str, rows: list[dict]) -> ScannedInventoryTable:
+    """Return a table of the inventory as an agent has it after its start."""
+    table = ScannedInventoryTable(name)
+    assert list(table.apply_scan(keyed_rows(name, rows), START)) == []
+    return table
+
+
+def synchronizing(lab: HostLab, agent: int, table: ScannedTable, *first: bytes) -> Iterator[None]:
+    """Play a synchronization from a global check or from the messages `first`. Yield after each message."""
+    waiting = list(first or [table.check(1)])
+    while waiting:
+        for _, answer in lab.send(agent, waiting.pop(0)).answers:
+            waiting += table.serve(decode_reply(answer.removeprefix(b"#!-")))
+        yield
+
+
+def synchronize(lab: HostLab, agent: int, name: str, rows: list[dict]) -> None:
+    """Play a whole synchronization after the start of an agent."""
+    list(synchronizing(lab, agent, started_table(name, rows)))

@@ -101,7 +101,10 @@ def test_absent_damaged_and_newer_files(lab: HostLab, tmp_path: Path) -> None:
     with read_hosts(tmp_path / "other") as hosts:
         assert list(hosts.rows(PACKAGES)) == []
     (tmp_path / "other").write_bytes(b"x" * 5000)
-    with pytest.raises(StoreError, match="other: file is not a database"), read_hosts(tmp_path / "other"):
+    with (
+        pytest.raises(StoreError, match=r"other: it is damaged.*not a database"),
+        read_hosts(tmp_path / "other"),
+    ):
         pass
     lab.db.execute("PRAGMA user_version = 2")
     with pytest.raises(StoreError, match="it has format 2"):

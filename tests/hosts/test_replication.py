@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
+from itertools import islice
 from pathlib import Path
 
 import pytest
 
+from garrison.agent.states.table import decode_reply
 from garrison.cli.backup.hosts_store import restore_hosts, save_hosts
 from garrison.fabric.client import EngineLink
 from garrison.fabric.engine.log_store import LogSpan
@@ -18,15 +20,16 @@ from garrison.ground.clock import SystemClock
 from garrison.ground.entropy import SystemEntropy
 from garrison.ground.errors import PeerError, StoreError
 from garrison.ground.tasks import Stop, start
-from garrison.hosts.reader_load import read_hosts
+from garrison.hosts.reader_load import StoreUnderRepair, read_hosts, report_damage
 from garrison.hosts.replication import intake, replica_sync, serve
 from garrison.hosts.replication.positions import better_nodes
-from garrison.hosts.replication.replies_client import DUMP_AFTER_S, HostReplies
+from garrison.hosts.replication.replies_client import DUMP_AFTER_S, PROBLEM_S, STALLED_S, HostReplies
 from garrison.hosts.replication.serve import HostDependencies, HostStates
 from garrison.hosts.schema import moment_of, store_path
 from garrison.hosts.tables import PACKAGES
 from garrison.hosts.writing.batch import BatchOutcome, HostBatch, LogPosition, encode_host_batch
-from tests.hosts.lab import HostLab, row_event
+from tests.hosts.lab import HostLab, damage_table, row_event
+from tests.hosts.played_host import started_table, synchronizing
 from tests.support.clock import FakeClock
 from tests.support.engine import engines, linked
 from tests.support.played import played
@@ -36,17 +39,23 @@ from tests.support.wait import until
 
 @asynccontextmanager
 async def running(
-    root: Path, link: EngineLink, peer: str, is_master: Callable[[], bool] = lambda: True
+    root: Path,
+    link: EngineLink,
+    peer: str,
+    is_master: Callable[[], bool] = lambda: True,
+    send: Callable[[str, bytes], Awaitable[None]] = lambda agent, message: asyncio.sleep(0),
 ) -> AsyncIterator[HostStates]:
-    """Agent 001 is at the node w1, and 002 elsewhere. Other agents are not registered."""
+    """Agent 001 is at the node w1, and 002 elsewhere. 004 was removed, and other agents were purged."""
     deps = HostDependencies(
         link=link,
         clock=SystemClock(),
         entropy=SystemEntropy(),
         peers=lambda: [peer],
-        send=lambda agent, message: asyncio.sleep(0),
+        send=send,
         node_of=lambda agent: "w1" if agent == "001" else "m1",
         is_registered=lambda agent: agent in ("001", "002"),
+        is_reserved=lambda agent: agent == "004",
+        session_of=lambda agent: "first",
         may_delete=is_master,
     )
     hosts, stop = HostStates(root, 30 * 86400, deps), Stop()
@@ -96,7 +105,7 @@ async def test_stores_recover_from_each_other(
         await until(lambda: names(a) == ["saved"])
 
         async with running(tmp_path / "b", other, "a") as b:
-            await until(lambda: names(b) == ["saved"])
+            await until(lambda: b.moment and not b.problems() and names(b) == ["saved"])
             assert b.path.with_suffix(".damaged").exists()
 
             await link.session().streams.delete_stream("LOG_hosts")
@@ -195,3 +204,100 @@ async def test_a_new_master_erases_an_agent_that_was_removed_before_its_election
         hosts.remove("003")
         elected.set()
         await until(lambda: names(hosts) == ["registered again"])
+
+
+@played
+async def test_a_reader_that_meets_damage_starts_the_repair(
+    lab: HostLab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(replica_sync, "RETRY_S", 0.05)
+    monkeypatch.setattr(serve, "RESUME_EVERY_S", 0.05)
+    lab.put(1, PACKAGES, name="saved")
+    with HostLab(tmp_path / "b") as copy:
+        copy.put(1, PACKAGES, name="saved")
+        damage_table(copy, "packages_past")
+    async with (
+        engines(tmp_path) as (member,),
+        linked(member, "a") as link,
+        linked(member, "b") as other,
+        running(tmp_path, link, "b") as a,
+        running(tmp_path / "b", other, "a") as b,
+    ):
+        a.take("001", "d", package("new"), time.time())
+        await until(lambda: a.replica.position.batches == b.replica.position.batches == 2)
+        with pytest.raises(StoreUnderRepair):
+            names(b)
+        assert "damaged" in b.problems()[0]
+        await until(lambda: not b.problems())
+        assert names(b) == ["saved", "new"]
+        report_damage(b.path)
+        b.path.with_suffix(".damaged").unlink()
+        await until(lambda: not b.problems())
+        assert not b.path.with_suffix(".damaged").exists()
+
+
+@played
+async def test_a_removed_agent_keeps_its_past_until_the_retention_ends(lab: HostLab, tmp_path: Path) -> None:
+    lab.put(4, PACKAGES, datetime.now(UTC) - timedelta(days=40), name="old")
+    async with (
+        engines(tmp_path) as (member,),
+        linked(member, "a") as link,
+        running(tmp_path, link, "b") as hosts,
+    ):
+        await until(lambda: hosts.moment)
+        for _ in range(2):
+            await hosts.upkeep()
+        with read_hosts(hosts.path) as reader:
+            assert list(reader.rows(PACKAGES)) == [] and names(hosts) == ["old"]
+        hosts._max_age_s = 0
+        await hosts.upkeep()
+        with read_hosts(hosts.path) as reader:
+            assert reader.agents() == []
+
+
+@played
+async def test_the_next_node_asks_for_the_rest_of_a_first_scan(
+    lab: HostLab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(serve, "RESUME_EVERY_S", 0.05)
+    table = started_table("packages", [{"name": name} for name in "abcde"])
+    lab.apply(datetime.now(UTC) - timedelta(minutes=1))
+    list(islice(synchronizing(lab, 2, table), 3))
+
+    async def send(agent: str, message: bytes) -> None:
+        for reply in table.serve(decode_reply(message.removeprefix(b"#!-"))):
+            hosts.take(agent, "5", reply.split(b":", 2)[2], time.time())
+
+    async with (
+        engines(tmp_path) as (member,),
+        linked(member, "m1") as link,
+        running(tmp_path, link, "b", lambda: False, send) as hosts,
+    ):
+        await until(lambda: sorted(names(hosts)) == list("abcde"))
+
+
+def test_a_store_without_the_table_of_synchronizations_is_read_and_extended(
+    lab: HostLab, tmp_path: Path
+) -> None:
+    lab.db.execute("DROP TABLE syncs")
+    with lab.read() as reader:
+        assert (reader.running_syncs(), reader.settled(1, 5)) == ([], 5)
+    with HostLab(tmp_path) as upgraded:
+        upgraded.send(1, started_table("packages", [{"name": "a"}]).check(1))
+    with lab.read() as reader:
+        assert len(reader.running_syncs()) == 1
+
+
+@played
+async def test_requests_for_stalled_rows_slow_down_and_refusals_show_in_the_status() -> None:
+    clock = FakeClock()
+    replies, asked = HostReplies("m1", lambda agent, message: asyncio.sleep(0), clock), []
+    for session in ["first"] * 8 + ["second"]:
+        replies.resume([(1, b"request", session)])
+        asked.append(len(replies._waiting))
+        await clock.advance(STALLED_S)
+    assert asked == [1, 1, 2, 2, 2, 2, 3, 3, 4]
+    replies.report("001", "it has too many rows")
+    assert replies.problem() == "the state of agent 001 may be incomplete: it has too many rows"
+    await clock.advance(PROBLEM_S)
+    assert (replies.problem(), replies.dropped["refused"]) == ("", 1)

@@ -118,5 +118,6 @@ class FindingLab(HostLab):
             events += [(agent, json.loads(text)["vulnerability"]) for agent, text in found.events]
             self.cursor = found.cursor
             if not self.cursor.target:
+                self.events = [each for _, each in events]
                 return [(agent, each["cve"], each["status"]) for agent, each in events]
         raise AssertionError("the comparison does not end")

@@ -43,7 +43,7 @@ async def play(nodes: Cluster, agent: Agent) -> None:
     stock.send(
         row_event(OSINFO, **DEBIAN), *(row_event(PACKAGES, **deb(name, "1-1")) for name in ("curl", "tar"))
     )
-    await wait(lambda: alerts(nodes) == [(A, 10), (B, 10), (C, 5)])
+    await wait(lambda: alerts(nodes) == [(A, 12), (B, 10), (C, 5)])
     assert "curl 1-1 is older than the fix 1-2." in printed(
         nodes, "m1", f"vulnerabilities explain {agent.name} {A}"
     )
@@ -72,7 +72,7 @@ async def play(nodes: Cluster, agent: Agent) -> None:
         await asyncio.to_thread(nodes.start, "m3")
         await wait(lambda: (D, 5) in alerts(nodes))
     assert requests[0].startswith(b"GET http://feeds.example/daily ") and b"Basic YTpi" in requests[0]
-    assert alerts(nodes) == [(A, 3), (A, 10), (B, 10), (C, 5), (D, 5)]
+    assert alerts(nodes) == [(A, 3), (A, 12), (B, 10), (C, 5), (D, 5)]
 
 
 @pytest.mark.engine

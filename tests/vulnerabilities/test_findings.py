@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, get_args
@@ -16,6 +17,7 @@ from garrison.vulnerabilities import exports
 from garrison.vulnerabilities.decisions import FindingDecision, from_openvex, to_openvex
 from garrison.vulnerabilities.feeds import build_store
 from garrison.vulnerabilities.findings import changes, judged
+from garrison.vulnerabilities.findings.messages import EventRequest
 from garrison.vulnerabilities.questions import (
     ExplainCve,
     ListCves,
@@ -27,8 +29,11 @@ from garrison.vulnerabilities.questions import (
     ShowFindingTrend,
 )
 from garrison.vulnerabilities.reports import ShownSeverity
+from tests.hosts.lab import line
+from tests.hosts.played_host import started_table, synchronize, synchronizing
+from tests.ruleset.running import judge_all
 from tests.support.reference import full_program
-from tests.vulnerabilities.lab import DEBIAN, A, B, C, D, FindingLab, day, deb, make_feed, tracker
+from tests.vulnerabilities.lab import DEBIAN, SOURCES, A, B, C, D, FindingLab, day, deb, make_feed, tracker
 
 
 @pytest.fixture
@@ -260,3 +265,101 @@ def test_explain_names_a_package_with_too_many_cves(lab: FindingLab, monkeypatch
     monkeypatch.setattr(build_store, "MAX_STATEMENTS", 1)
     lab.use(make_feed(lab.root / "crowded", warnings=[]), day(1))
     assert lab.ask(ExplainCve, agents=[1], cve=A).reason.startswith("curl cannot be judged")
+
+
+def alerts_during_sync(
+    lab: FindingLab, agent: int, packages: list[dict[str, str]]
+) -> list[tuple[str, str, str]]:
+    """Return the alerts of a master that compares after every message."""
+    steps = synchronizing(lab, agent, started_table("packages", packages))
+    return [alert for _ in steps for alert in lab.alerts()]
+
+
+def curl_family(version: str) -> list[dict[str, str]]:
+    return [deb(f"curl-{n}", version, "curl") for n in range(7)] + [deb(f"other-{n}", "1") for n in range(9)]
+
+
+def test_an_update_during_a_stop_is_compared_when_its_synchronization_has_ended(lab: FindingLab) -> None:
+    lab.host(5)
+    lab.alerts()
+    assert alerts_during_sync(lab, 5, curl_family("1-1")) == [("005", A, "Active"), ("005", B, "Active")]
+    assert alerts_during_sync(lab, 5, curl_family("1-2")) == [("005", A, "Solved")]
+    assert [each["package"]["binary_count"] for each in lab.events] == [7]
+
+
+def test_an_interrupted_synchronization_solves_nothing_and_is_marked(lab: FindingLab) -> None:
+    lab.host(5)
+    synchronize(lab, 5, "packages", curl_family("1-1"))
+    lab.alerts()
+    for _ in synchronizing(lab, 5, started_table("packages", [deb("curl", "1-2")])):
+        break
+    assert found(lab, agents=[5]) == [] == lab.alerts()
+    assert "not sent all" in lab.ask(ListExposedHosts, agents=[5]).items[0].not_judged[0]
+    assert alerts_during_sync(lab, 5, [deb("curl", "1-2")]) == [("005", A, "Solved")]
+
+
+def test_a_synchronization_that_never_ends_holds_alerts_for_two_checks(lab: FindingLab) -> None:
+    lab.alerts()
+    check = started_table("packages", [deb("vim", "1")]).check(1)
+    alerts = [lab.send(3, check) and lab.alerts() for _ in range(3)]
+    assert alerts == [[], [], [("003", B, "Solved")]]
+
+
+@pytest.mark.parametrize("has_checks", [True, False])
+def test_a_slow_first_scan_raises_20_alerts_and_counts_the_others(lab: FindingLab, has_checks: bool) -> None:
+    source = tracker(**{f"p{n}": {f"CVE-2026-1{n:03}": ""} for n in range(30)})
+    lab.use(make_feed(lab.root / "many", {"debian/a.json": source}), day(1))
+    lab.host(5)
+    lab.alerts()
+    packages = [deb(f"p{n}", "1-1") for n in range(30)]
+    if has_checks:
+        alerts = alerts_during_sync(lab, 5, packages)
+    else:
+        messages = [line("d:syscollector", type="program", ID=7, program=each) for each in packages]
+        messages.append(line("d:syscollector", type="program_end", ID=7))
+        alerts = [alert for message in messages if lab.send(5, message) for alert in lab.alerts()]
+    assert len(alerts) == 20 and [each.get("omitted") for each in lab.events] == [None] * 19 + [10]
+
+
+def test_alerts_beyond_the_limit_of_a_host_are_counted(
+    lab: FindingLab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(changes, "MAX_HOST_ALERTS", 1)
+    lab.alerts()
+    lab.update(1, "curl", "1-1", "1-3", day(1))
+    assert lab.engine.answer(EventRequest(lab.context, lab.cursor)).omitted == {"001": 1}
+    assert lab.alerts() == [("001", A, "Solved")] and lab.events[0]["omitted"] == 1
+
+
+def test_a_source_is_solved_with_its_last_binary_package(lab: FindingLab) -> None:
+    lab.put(3, PACKAGES, **deb("libcurl4", "1-2", "curl"))
+    lab.alerts()
+    lab.update(3, "curl", "1-2", "1-3", day(1))
+    assert lab.alerts() == []
+    lab.delete(3, PACKAGES, **deb("libcurl4", "1-2", "curl"))
+    assert lab.alerts() == [("003", B, "Solved")]
+
+
+def test_a_finding_that_becomes_critical_or_exploited_raises_an_alert(lab: FindingLab) -> None:
+    def use(number: int, urgency: str, *exploited: str) -> list[tuple[str, str | None]]:
+        source = tracker(tar={C: ""})
+        source["tar"][C]["releases"]["bookworm"]["urgency"] = urgency
+        listed = [
+            {"cveID": cve, "vulnerabilityName": "x", "dateAdded": "2020-01-01"} for cve in (D, *exploited)
+        ]
+        catalog = SOURCES["kev/catalog.json"] | {"vulnerabilities": listed}
+        lab.use(
+            make_feed(lab.root / str(number), {"debian/a.json": source, "kev/a.json": catalog}), day(number)
+        )
+        lab.alerts()
+        return [(each["status"], each.get("escalation")) for each in lab.events]
+
+    use(1, "low")
+    assert use(2, "medium") == []
+    assert use(3, "medium", C) == [("Active", "exploited")]
+    (verdict,) = judge_all(
+        [(b"vulnerability-detector", json.dumps({"vulnerability": lab.events[0]}).encode())]
+    )
+    assert verdict.level == 12
+    assert use(4, "critical", C) == [("Active", "critical")]
+    assert use(5, "low") == []

@@ -35,6 +35,14 @@ class AgentsPort(Protocol):
         """The live agent with that id."""
         ...
 
+    def record(self, identity: str) -> Agent | None:
+        """The agent with that id, also a removed one that was not purged."""
+        ...
+
+    def snapshot(self) -> list[Agent]:
+        """All agents, including those removed ones, in no order. Any thread may call it."""
+        ...
+
     def index(self) -> AgentIndex:
         """An index of all live agents for listings. Call it in `ThreadPoolPort`, because it may take long; any thread may
         call it."""

@@ -13,7 +13,7 @@ from typing import Any
 
 from garrison.analysis.modules.assessment_results import MAX_CHECKS, AssessedPolicy
 from garrison.ground.limits.rate import RateLimit
-from garrison.hosts.reader_load import connect_readonly, rows_at
+from garrison.hosts.reader_load import connect_readonly, is_damage, report_damage, rows_at
 from garrison.hosts.schema import SECOND, agent_number
 from garrison.hosts.tables import SCA_CHECKS, SCA_POLICIES
 
@@ -62,6 +62,8 @@ class StoredStates:
             verdicts = iter([False])  # a cached statement counts on, so its first call may come at once
             self._db.set_progress_handler(lambda: next(verdicts, True), MAX_STEPS)
             return self._db.execute(statement, values).fetchall()
-        except (OSError, sqlite3.Error) as error:  # the writer reports a damaged file
+        except (OSError, sqlite3.Error) as error:
+            if is_damage(error):
+                report_damage(self._path)
             log.debug("Former host states are not readable: %s", error)
             return []

@@ -13,13 +13,14 @@ from __future__ import annotations
 import json
 import sqlite3
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
+from functools import cached_property
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from garrison.ground.errors import StoreError
-from garrison.hosts.schema import END_OF_TIME, quoted, schema_script
-from garrison.hosts.tables import FIM_TABLES, TABLES, Cell, HostTable
+from garrison.hosts.schema import END_OF_TIME, REPAIRING, SUSPECT, quoted, schema_script
+from garrison.hosts.tables import FIM_TABLES, JUDGED_TABLES, TABLES, Cell, HostTable
 from garrison.query.sql import SQLITE_FUNCTIONS
 
 
@@ -83,7 +84,27 @@ class TableFacts(NamedTuple):
     erased: int = 0
 
 
+class RunningSync(NamedTuple):
+    """A table whose rows are on their way since `began`. `request` makes the agent continue, and may be empty."""
+
+    agent: int
+    table: HostTable
+    began: int
+    active: int
+    """The moment of the last failed check."""
+    request: bytes
+
+
+class StoreUnderRepair(StoreError):
+    """The store is damaged, and the node replaces it."""
+
+
+MAX_CHAINED_SYNCS = 20
+"""Overlapping synchronizations that `settled` follows back. Only an agent that invents checks has more."""
+
 _FACTS = "SELECT agent, name, rows, changed, scan_start, scan_end, erased FROM host_tables"
+
+_JUDGED = f"name IN {tuple(table.name for table in JUDGED_TABLES)}"
 
 
 class HostReader:
@@ -101,6 +122,14 @@ class HostReader:
     def agents(self) -> list[int]:
         """Return the agents that have reported any state."""
         return list(json.loads(self.db.execute("SELECT json_group_array(agent) FROM budgets").fetchone()[0]))
+
+    def sizes(self, agents: Iterable[int] | None = None) -> dict[int, tuple[int, int]]:
+        """Return the number of present rows and the moment of the last change for each of `agents()`."""
+        statement = (
+            "SELECT agent, total(host_tables.rows), coalesce(max(changed), 0) FROM budgets"
+            f" LEFT JOIN host_tables USING (agent) WHERE {_among('agent', agents)} GROUP BY agent"
+        )
+        return {agent: (int(rows), changed) for agent, rows, changed in self.db.execute(statement)}
 
     def rows(
         self, table: HostTable, agents: Iterable[int] | None = None, as_of: int | None = None, **equal: Cell
@@ -144,6 +173,48 @@ class HostReader:
         """Return the present size and the scan times of a host's table."""
         found = self.db.execute(f"{_FACTS} WHERE agent = ? AND name = ?", (agent, table.name)).fetchone()
         return TableFacts(agent, table, *(found or ())[2:])
+
+    def first_report(self, table: HostTable, agent: int) -> int | None:
+        """Return the moment from which a host's table is known; 0 if it was always empty, None if it is unknown."""
+        oldest = " UNION ALL ".join(
+            f"SELECT since FROM {table.name}_{side} WHERE agent = ?1" for side in ("now", "past")
+        )
+        (since,) = self.db.execute(f"SELECT min(since) FROM ({oldest})", (agent,)).fetchone()
+        statement = "SELECT 1 FROM host_tables WHERE agent = ? AND name = ? AND is_filled"
+        if since is None and self.db.execute(statement, (agent, table.name)).fetchone():
+            return 0
+        return since if since is None else int(since)
+
+    @cached_property
+    def _has_syncs(self) -> bool:
+        return bool(self.db.execute("SELECT 1 FROM sqlite_schema WHERE name = 'syncs'").fetchone())
+
+    def _syncs(self, columns: str, where: str) -> list[Any]:
+        return (
+            self.db.execute(f"SELECT {columns} FROM syncs WHERE {where}").fetchall()
+            if self._has_syncs
+            else []
+        )
+
+    def running_syncs(self, agents: Iterable[int] | None = None) -> list[RunningSync]:
+        """Return the synchronizations that have not ended."""
+        rows = self._syncs(
+            "agent, name, began, active, request", f"ended = {END_OF_TIME} AND {_among('agent', agents)}"
+        )
+        return [RunningSync(agent, TABLES[name], *rest) for agent, name, *rest in rows]
+
+    def synchronized(self, after: int) -> set[int]:
+        """Return the hosts whose system or packages were being synchronized at any time after a moment."""
+        return {agent for (agent,) in self._syncs("agent", f"ended > {after:d} AND {_JUDGED}")}
+
+    def settled(self, agent: int, moment: int) -> int:
+        """Return the last moment up to `moment` at which a host's system and packages were not being synchronized."""
+        for _ in range(MAX_CHAINED_SYNCS):
+            where = f"agent = {agent:d} AND {_JUDGED} AND began <= {moment:d} AND ended > {moment:d}"
+            if not (spans := self._syncs("began", where)):
+                break
+            moment = min(spans)[0] - 1
+        return moment
 
     def contents(
         self, table: HostTable, ids: Iterable[int] | None = None, **equal: Cell
@@ -234,13 +305,27 @@ def connect_readonly(path: Path) -> sqlite3.Connection:
     return sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True, isolation_level=None)
 
 
+def is_damage(error: Exception) -> bool:
+    """Return True for an error of SQLite that means a damaged file."""
+    return getattr(error, "sqlite_errorcode", 0) & 0xFF in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB)
+
+
+def report_damage(path: Path) -> None:
+    """Make the node check the store at `path`, and replace it if it is damaged. Any process may call this."""
+    with suppress(OSError):  # the caller reports the damage in any case
+        path.with_name(SUSPECT).touch()
+
+
 @contextmanager
 def read_hosts(path: Path) -> Iterator[HostReader]:
     """Yield a reader; without the file it has no rows. Raises `StoreError` when the file cannot be read.
 
+    A damaged file starts its repair, and raises `StoreUnderRepair` until that has ended.
     Keep a reader for seconds at most, because the write-ahead log grows meanwhile.
     """
     exists = path.exists()
+    if path.with_name(REPAIRING).exists():
+        raise StoreUnderRepair(str(path), "it was damaged, and this node is rebuilding it")
     try:
         with closing(connect_readonly(path) if exists else sqlite3.connect(":memory:")) as db:
             for name, function in SQLITE_FUNCTIONS.items():
@@ -248,4 +333,7 @@ def read_hosts(path: Path) -> Iterator[HostReader]:
             db.executescript("BEGIN" if exists else schema_script())
             yield HostReader(db)
     except sqlite3.DatabaseError as error:
+        if is_damage(error):
+            report_damage(path)
+            raise StoreUnderRepair(str(path), f"it is damaged, and this node repairs it: {error}") from error
         raise StoreError(str(path), str(error)) from error

@@ -24,6 +24,10 @@ from garrison.hosts.tables import FIM_TABLES, TABLES, ColumnTypes, HostTable
 SCHEMA_VERSION = 1
 RESTORED = "restored.db"
 """A file of this name beside the store replaces the store."""
+SUSPECT = "states.suspect"
+"""A reader leaves a file of this name beside the store when it meets damage. The writer then checks the store."""
+REPAIRING = "states.repairing"
+"""While a file of this name exists, the store is being rebuilt, and readers refuse to answer."""
 SECOND = 1_000_000
 """One second as a difference of moments."""
 END_OF_TIME = (1 << 63) - 1
@@ -47,6 +51,15 @@ CREATE TABLE host_tables (
 ) WITHOUT ROWID;
 CREATE INDEX host_tables_changed ON host_tables (name, changed, rows, erased); -- covers the counts of hosts
 """
+
+SYNCS_SCRIPT = """
+CREATE TABLE IF NOT EXISTS syncs (
+    agent INTEGER, name TEXT, ended INTEGER, began INTEGER, active INTEGER, rounds INTEGER, request BLOB, digest BLOB,
+    first_key BLOB, last_key BLOB, PRIMARY KEY (agent, name, ended)
+) WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS syncs_ended ON syncs (ended);
+"""
+"""See `writing.sync_store`. Files of 0.3.0 lack this table, and 0.3.0 ignores it, so it needs no new SCHEMA_VERSION."""
 
 _PER_EXTRA_ZERO, _MAX_EXTRA_ZEROS = 10**9, 5
 """The id of an agent that can connect has three to eight digits."""
@@ -87,7 +100,7 @@ def quoted(columns: Iterable[str]) -> str:
 def schema_script() -> str:
     """Return the statements that make an empty store."""
     tables = "".join(map(_table_script, TABLES.values()))
-    return f"BEGIN; {_COMMON} {tables} PRAGMA user_version = {SCHEMA_VERSION}; COMMIT;"
+    return f"BEGIN; {_COMMON} {SYNCS_SCRIPT} {tables} PRAGMA user_version = {SCHEMA_VERSION}; COMMIT;"
 
 
 def _typed(columns: ColumnTypes) -> str:

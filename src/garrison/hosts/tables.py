@@ -141,6 +141,8 @@ BROWSER_EXTENSIONS = _table(
     "package_installed",
 )
 INVENTORY_TABLES = tuple(TABLES.values())
+JUDGED_TABLES = OSINFO, PACKAGES
+"""The tables from which vulnerabilities are found."""
 
 FIM_TABLES = FILES, REGISTRY_KEYS, REGISTRY_VALUES, OLD_REGISTRY = tuple(
     _table(

@@ -37,6 +37,10 @@ def make_host_states(node: Node) -> HostStates:
         if node.agents is None or not await node.agents.order(agent, message):
             await delivery.send([agent], message)
 
+    def session_of(agent: str) -> str:
+        status = node.status_table.get(agent)
+        return status.session if status and status.is_live and not status.lost_at else ""
+
     def may_delete() -> bool:
         is_complete = registry.caught_up.is_set() and not (registry.alarm() or registry.suspended())
         return is_complete and node.lease.is_held()
@@ -56,6 +60,8 @@ def make_host_states(node: Node) -> HostStates:
         send=send,
         node_of=lambda agent: status.node if (status := node.status_table.get(agent)) else "",
         is_registered=lambda agent: registry.agent(agent) is not None,
+        is_reserved=lambda agent: (record := registry.record(agent)) is not None and record.removed,
+        session_of=session_of,
         may_delete=may_delete,
     )
     hosts = HostStates(node.home.root, node.config.history.hosts_max_age_s, deps)

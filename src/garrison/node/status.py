@@ -150,6 +150,7 @@ class NodeStatus:
                 "missed": node.responding.missed + analysis.dropped_responses,
             },
             forgotten=dict(analysis.ruleset_reloader.forgotten()),
+            host_drops=node.hosts.dropped() | node.vulnerabilities.dropped(),
             processes=processes,
             outputs=node.outputs.statuses(),
             lost=self._lost_events() + self._killed.events,

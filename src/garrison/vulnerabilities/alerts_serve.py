@@ -29,6 +29,8 @@ class FindingAlerts:
         self._client = client
         self._seen: tuple[int, PublishedFeed] | None = None
         self._unsaved: AlertCursor | None = None
+        self.omitted = 0
+        """Number of alerts that were not raised, because one change of a host had too many."""
 
     async def step(self, feed: PublishedFeed) -> bool:
         """Raise the next batch of alerts. Return whether more work is waiting."""
@@ -45,6 +47,13 @@ class FindingAlerts:
             if agent := deps.registry.agent(identity):
                 deps.analysis.tell(agent, LOCATION, text.encode(), deps.clock.now().timestamp())
                 await asyncio.sleep(0)
+        for identity, count in found.omitted.items():
+            self.omitted += count
+            log.warning(
+                "%d findings of agent %s have changed without an alert, because there are too many.",
+                count,
+                identity,
+            )
         is_moved = (
             found.hosts or found.cursor.target != cursor.target or found.cursor.done.feed != cursor.done.feed
         )

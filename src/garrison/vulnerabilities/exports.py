@@ -12,6 +12,9 @@ from urllib.parse import quote
 from garrison.ground.questions import Document, encode, plain
 from garrison.vulnerabilities.reports import HostFinding
 
+MAX_BINARIES = 20
+"""Binary packages that an alert names. `binary_count` counts all."""
+
 _REFERENCES = {
     "debian": "https://security-tracker.debian.org/tracker/{cve}",
     "ubuntu": "https://ubuntu.com/security/{cve}",
@@ -119,8 +122,19 @@ def _stock_members(finding: HostFinding) -> Document:
     )
 
 
-def alert_event(finding: HostFinding, status: Literal["Active", "Solved"]) -> str:
-    """Return the JSON log that the rules 23501 to 23506 expect. `record`, `reason`, `epss` and `kev` are our own."""
+def alert_event(
+    finding: HostFinding,
+    status: Literal["Active", "Solved"],
+    *,
+    binaries: Sequence[str] = (),
+    escalation: str = "",
+    omitted: int = 0,
+) -> str:
+    """Return the JSON log that the rules 23501 to 23506 expect.
+
+    `record`, `reason`, `epss` and `kev` are our own, and so are the keyword arguments: the affected packages of the
+    source, `critical` or `exploited` for a known finding that got worse, and the number of findings without an alert.
+    """
     is_active, name = status == "Active", finding.package
     package = _known(
         name=name,
@@ -128,6 +142,8 @@ def alert_event(finding: HostFinding, status: Literal["Active", "Solved"]) -> st
         version=finding.version,
         architecture=finding.architecture,
         condition=_condition(finding),
+        binaries=list(binaries[:MAX_BINARIES]),
+        binary_count=len(binaries) or None,
     )
     members = _known(
         cve=finding.cve,
@@ -142,6 +158,8 @@ def alert_event(finding: HostFinding, status: Literal["Active", "Solved"]) -> st
         reason=finding.reason if is_active else "",
         epss=finding.epss,
         kev=finding.kev,
+        escalation=escalation,
+        omitted=omitted or None,
     )
     return encode({"vulnerability": members | _stock_members(finding)}).decode()
 

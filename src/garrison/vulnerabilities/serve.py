@@ -110,6 +110,10 @@ class VulnerabilityService:
         )
         return [*self._faults.values(), *([alarm] if old and self._deps.is_master() else [])]
 
+    def dropped(self) -> dict[str, int]:
+        """Return the number of alerts that were not raised since the start."""
+        return {"vulnerability_alerts": self._alerts.omitted}
+
     async def ask(self, question: questions.FindingQuestion[A]) -> A:
         """Return the answer by this node's feed and host states; it is empty without a feed. Raises `Refused`."""
         self._deps.require_trusted()

@@ -6,6 +6,7 @@ import asyncio
 import sqlite3
 import threading
 from dataclasses import replace
+from itertools import islice
 from pathlib import Path
 
 import pytest
@@ -14,12 +15,14 @@ from garrison.api.backend import host_states_serve
 from garrison.api.hosts import changes_load, pages_load, rows_load
 from garrison.api.hosts.kinds import KINDS
 from garrison.api.hosts.match import VersionBound
+from garrison.api.hosts.views import LASTING
 from garrison.ground.tasks import start
 from garrison.hosts.reader_load import HostReader
-from garrison.hosts.schema import agent_number, moment_of
-from garrison.hosts.tables import FILES, NETWORK_ADDRESS, PACKAGES, PORTS
-from tests.api.hosts.lab import TCP, day, host_api
-from tests.hosts.lab import line
+from garrison.hosts.schema import SUSPECT, agent_number, moment_of
+from garrison.hosts.tables import FILES, NETWORK_ADDRESS, PACKAGES, PORTS, TABLES
+from tests.api.hosts.lab import DEB, TCP, HostApi, day, host_api
+from tests.hosts.lab import damage_table, line
+from tests.hosts.played_host import started_table, synchronize, synchronizing
 from tests.support.played import played
 
 HOSTS = "/x/v1/hosts"
@@ -221,3 +224,80 @@ async def test_hashes_addresses_and_the_whole_query_language_find_hosts(tmp_path
         ):
             assert [item["agent_id"] for item in await api.items(HOSTS, **query)] == agents, query
         await api.node.call("GET", HOSTS, {"kind": "files", "match": "c" * 128}, status=400)
+
+
+def packages(**versions: str) -> list[dict[str, str]]:
+    return [{"name": name, "version": version, "format": "deb"} for name, version in versions.items()]
+
+
+def enroll_again(api: HostApi, old: str, new: str) -> None:
+    agents = api.node.agents
+    agents.removed[old] = replace(agents.table.pop(old), removed=True)
+    agents.table[new] = replace(agents.removed[old], id=new, removed=False, added_at=2e9)
+    api.store.apply(day(10), cleared=[(int(old), name) for name in TABLES])
+
+
+@played
+async def test_changes_between_the_first_and_the_second_scan_are_listed(tmp_path: Path) -> None:
+    async with host_api(tmp_path) as api:
+        api.store.apply(erased=[1])
+        synchronize(api.store, 1, "packages", packages(bash="1", curl="1", tar="1"))
+        synchronize(api.store, 1, "packages", packages(bash="1", curl="2", nc="1", tar="1"))
+        for view in ("diff", "changes"):
+            assert sorted(await api.lines(f"/x/v1/hosts/001/{view}", "change name")) == [
+                "added nc",
+                "changed curl",
+            ]
+
+
+@played
+async def test_an_answer_names_the_data_that_it_lacks(tmp_path: Path) -> None:
+    async def gaps(path: str, **query: str) -> list[tuple[str, str, list[str]]]:
+        data = await api.data(f"/x/v1/hosts/{path}", **query)
+        assert data["affected_items"] == []
+        return [(gap["agent_id"], gap["reason"], gap["kinds"]) for gap in data["gaps"]]
+
+    async with host_api(tmp_path) as api:
+        api.store.apply(erased=[1])
+        assert await gaps("002/diff", from_="2025-03-06") == []
+        assert await gaps("001/diff") == await gaps("001/changes") == [("001", "no_data", LASTING)]
+        assert await gaps("002/diff", other="001") == [("001", "no_data", LASTING)]
+        assert await gaps("002/diff", kinds="os,groups", from_="2025-03-06") == [
+            ("002", "no_data", ["groups"])
+        ]
+        assert await gaps("002/diff", kinds="os", to="2025-02-01") == [("002", "no_data", ["os"])]
+        list(islice(synchronizing(api.store, 1, started_table("packages", packages(a="1", b="1"))), 2))
+        assert await gaps("001/diff", from_="2025-02-01") == [
+            ("001", reason, ["packages"]) for reason in ("starts_later", "synchronizing")
+        ]
+
+
+@played
+async def test_a_host_that_enrolls_again_keeps_its_past(tmp_path: Path) -> None:
+    async with host_api(tmp_path) as api:
+        enroll_again(api, "001", "077")
+        rows = [
+            {"name": "openssl", "version": "3.0.18-1", "size": 5, **DEB},
+            {"name": "bash", "version": "5.2-2", "size": 70, **DEB},
+        ]
+        api.store.apply(day(11))
+        synchronize(api.store, 77, "packages", rows)
+        for agent in ("001", "077"):
+            assert await api.lines(
+                f"/x/v1/hosts/{agent}/items", "version", match="openssl", as_of="2025-03-02"
+            ) == ["3.0.9-1"]
+        (change,) = await api.items("/x/v1/hosts/077/diff", kinds="packages", from_="2025-03-02")
+        assert (change["before"]["version"], change["after"]["version"]) == ("3.0.9-1", "3.0.18-1")
+        steps = await api.items("/x/v1/hosts/077/changes", kinds="packages", from_="2025-03-02")
+        assert [each["after"]["version"] for each in steps] == ["3.0.18-1", "3.0.17-1"]
+        listeners = await api.items("/x/v1/hosts", kind="ports", match="4444", as_of="2025-03-06")
+        assert [each["agent_name"] for each in listeners] == [api.node.agents.table["077"].name]
+        assert await api.items("/x/v1/hosts", kind="users", match="eve") == []
+
+
+@played
+async def test_a_damaged_store_answers_503_and_is_reported(tmp_path: Path) -> None:
+    async with host_api(tmp_path) as api:
+        damage_table(api.store, "packages_now")
+        assert await api.error("/x/v1/hosts/001/items", 503) == 1006
+        assert api.store.path.with_name(SUSPECT).exists()

@@ -26,6 +26,7 @@ CASES = {
     "EventsNotAnalyzed": [("failed_total", RISING, ONE)],
     "AnalysisCutShort": [("unfinished_total", RISING, ONE)],
     "DetectionForgets": [("forgotten_total", RISING, ONE)],
+    "HostDataDropped": [("host_drops_total", RISING, ONE)],
     "ResponsesMissed": [('responses_total,outcome="missed"', RISING, ONE), ('responses_total,outcome="sent"', RISING, RISING)],
     "AlertsAreLate": [("alert_latency_seconds_sum", "0+20x400", RISING), ("alert_latency_seconds_count", RISING, RISING)],
     "ManyAgentsDisconnected": [('agents,status="disconnected"', ONE, ONE), ('agents,status="active"', ONE, "9x400")],

@@ -85,7 +85,8 @@ async def play(nodes: Cluster, agent: Agent) -> None:
     stock.close()
 
     nodes.change("m3", "remove_agent", {"id": agent.id})
-    await wait(lambda: not any(map(stored, MEMBERS)))
+    await wait(lambda: all(row.until for name in MEMBERS for row in stored(name)))
+    assert stored("m1") == stored("m3") and len(stored("m1")) == 65
 
 
 def test_states_survive_a_kill_and_follow_their_agent(tmp_path: Path) -> None:

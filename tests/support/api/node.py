@@ -78,8 +78,16 @@ class PlayedAgents:
     table: dict[str, Agent] = field(default_factory=dict)
     statuses: dict[str, AgentStatus] = field(default_factory=dict)
 
+    removed: dict[str, Agent] = field(default_factory=dict)
+
     def agent(self, identity: str) -> Agent | None:
         return self.table.get(identity)
+
+    def record(self, identity: str) -> Agent | None:
+        return self.table.get(identity) or self.removed.get(identity)
+
+    def snapshot(self) -> list[Agent]:
+        return [*self.table.values(), *self.removed.values()]
 
     def index(self) -> AgentIndex:
         return agent_index_of(self.manager, self.table.values(), self.status)

@@ -111,6 +111,8 @@ class LocalAgents:
         self, registry: Registry, status_table: AgentStatusTable, manager: AgentRow, groups: GroupStore
     ) -> None:
         self.agent = registry.agent
+        self.record = registry.record
+        self.snapshot = registry.snapshot
         self._status_table = status_table
         self._groups = groups
         self._indexed_sums = groups.sums

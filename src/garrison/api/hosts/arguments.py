@@ -54,10 +54,17 @@ def readable_agents(call: Call, api: Api, action: str, failures: Failures) -> li
 
 
 def selection_of(
-    call: Call, kind: HostKind, agents: Sequence[int] | None, dialect: Dialect = SEARCH
+    call: Call,
+    kind: HostKind,
+    agents: Sequence[int] | None,
+    dialect: Dialect = SEARCH,
+    *,
+    as_of: int | None = None,
 ) -> RowSelection:
-    """Return the rows that pass `as_of`, `q` and `search`. Errors 1407 to 1409, 1412."""
-    selection = RowSelection(kind, agents, moment_in(call, "as_of"))
+    """Return the rows that pass `as_of`, `q` and `search`. The argument replaces the call's `as_of`.
+
+    Errors 1407 to 1409, 1412."""
+    selection = RowSelection(kind, agents, as_of or moment_in(call, "as_of"))
     if text := call.values.get("q"):
         selection.require(query.parse(text, dialect), call.at, dialect)
     if text := call.values.get("search"):
@@ -67,5 +74,5 @@ def selection_of(
 
 def identity_of(api: Api, number: int) -> tuple[str, str]:
     """Return the id and the name of an agent."""
-    agent = api.agents.agent(identity := agent_text(number))
+    agent = api.agents.record(identity := agent_text(number))
     return identity, agent.name if agent else ""

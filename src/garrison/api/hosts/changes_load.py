@@ -9,7 +9,8 @@ from collections.abc import Sequence
 
 from garrison.api.hosts.changes import RowVersion, differences, timeline
 from garrison.api.hosts.kinds import SINCE, HostKind, is_shared
-from garrison.api.hosts.rows_load import RowSpan, SelectedRows, demand_kept, item_of, item_sql
+from garrison.api.hosts.past_load import HostState
+from garrison.api.hosts.rows_load import RowSpan, SelectedRows, demand_kept, item_of, item_sql, valid_at
 from garrison.api.hosts.selection import RowSelection
 from garrison.api.http import formats
 from garrison.api.http.errors import failure
@@ -82,21 +83,57 @@ def time_differences(
     return differences(kind, _all_versions(rows, ended), _all_versions(rows, began), is_one_host=True)
 
 
-def host_differences(
-    hosts: HostReader, kind: HostKind, one: int, other: int, as_of: int | None
-) -> list[Document]:
+def _differing(rows: SelectedRows, peer: HostState) -> list[RowVersion]:
+    """Return the rows, without those whose content the peer has too if that makes them equal."""
+    span = rows.span
+    if all(is_shared(rows.kind.fields[name].sql) for name in rows.kind.identity):
+        common = " UNION ALL ".join(
+            f"SELECT content FROM {{table}}_{side} o WHERE agent = {peer.agent:d} AND {times.replace('r.', 'o.')}"
+            for side, times in valid_at(peer.as_of).sides()
+        )
+        span = span.where(f"r.content NOT IN ({common})")
+    return _all_versions(rows, span)
+
+
+def host_differences(hosts: HostReader, kind: HostKind, one: HostState, other: HostState) -> list[Document]:
     """Return the differences from one host to another. Errors 1405, 1412."""
-    sides = []
-    for agent, peer in ((one, other), (other, one)):
-        rows = _rows(hosts, kind, agent, as_of)
-        span = rows.span
-        if all(
-            is_shared(kind.fields[name].sql) for name in kind.identity
-        ):  # equal contents need no comparison
-            common = " UNION ALL ".join(
-                f"SELECT content FROM {{table}}_{side} o WHERE agent = {peer:d} AND {times.replace('r.', 'o.')}"
-                for side, times in span.sides()
-            )
-            span = span.where(f"r.content NOT IN ({common})")
-        sides.append(_all_versions(rows, span))
+    sides = (_differing(_rows(hosts, kind, *own), peer) for own, peer in ((one, other), (other, one)))
     return differences(kind, *sides, is_one_host=False)
+
+
+def _scanned(hosts: HostReader, kind: HostKind, agent: int) -> int | None:
+    """Return the moment of the last row of an agent's first scan; None without such rows."""
+    rows = _rows(hosts, kind, agent, None)
+    moment = rows.one(
+        f"SELECT max(since) FROM ({rows.select('r.since', RowSpan('r.is_initial', 'r.is_initial'))})"
+    )
+    return None if moment is None else int(moment)
+
+
+def enrollment_differences(
+    hosts: HostReader, kind: HostKind, before: HostState, after: HostState
+) -> list[Document]:
+    """Return the differences between two ids of one host. Each state has at least its first scan. Errors 1405, 1412."""
+    one, other = (
+        state
+        if state.as_of is None
+        else HostState(state.agent, max(state.as_of, _scanned(hosts, kind, state.agent) or 0))
+        for state in (before, after)
+    )
+    return host_differences(hosts, kind, one, other)
+
+
+def enrollment_changes(
+    hosts: HostReader, kinds: Sequence[HostKind], before: HostState, agent: int, after: int, until: int | None
+) -> list[Document]:
+    """Return the changes that the first scan of a host's new id `agent` shows, if it lies in the time span."""
+    changes = list[Document]()
+    for kind in kinds:
+        moment = _scanned(hosts, kind, agent)
+        is_known = any(hosts.first_report(table, before.agent) is not None for table in kind.tables)
+        if is_known and moment and after < moment <= (moment if until is None else until):
+            time = {"time": formats.moment(moment // SECOND)}
+            changes += [
+                time | each for each in host_differences(hosts, kind, before, HostState(agent, moment))
+            ]
+    return sorted(changes, key=lambda change: change["time"], reverse=True)

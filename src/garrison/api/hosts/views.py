@@ -5,10 +5,10 @@ docs/hosts.md shows the answers.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
-from garrison.api.agents.items import AgentRow
+from garrison.api.agents.items import NEVER, AgentRow
 from garrison.api.agents.routes import AGENT, AGENTS
 from garrison.api.agents.views import Answer, required_row
 from garrison.api.alerts.filter import QUERY, TEXT
@@ -22,10 +22,17 @@ from garrison.api.hosts.arguments import (
     start_in,
     time_parameter,
 )
-from garrison.api.hosts.changes_load import host_changes, host_differences, time_differences
+from garrison.api.hosts.changes_load import (
+    enrollment_changes,
+    enrollment_differences,
+    host_changes,
+    host_differences,
+    time_differences,
+)
 from garrison.api.hosts.kinds import INVENTORY_READ, KINDS, SINCE, HostKind
 from garrison.api.hosts.pages_load import row_page, value_page
-from garrison.api.hosts.rows_load import SelectedRows, apply_match
+from garrison.api.hosts.past_load import HostPast, HostState
+from garrison.api.hosts.rows_load import SelectedRows, apply_match, demand_kept
 from garrison.api.hosts.selection import RowSelection
 from garrison.api.http import envelope, formats
 from garrison.api.http.envelope import Failures, result_texts
@@ -36,7 +43,7 @@ from garrison.api.http.routes import Call, Route, route
 from garrison.api.ports import Api
 from garrison.ground.questions import Document
 from garrison.hosts.reader_load import HostReader
-from garrison.hosts.schema import SECOND, agent_number, moment_of
+from garrison.hosts.schema import END_OF_TIME, SECOND, moment_of
 
 RECENT_S = 3600
 """File changes before an alert. Halved, the first steps of an attack are missed; doubled, unrelated changes hide them."""
@@ -101,11 +108,17 @@ def _cut(call: Call, items: list[Document]) -> ListPage:
 
 
 def _matching(
-    call: Call, api: Api, hosts: HostReader, failures: Failures, **more: kinds.HostField
+    call: Call,
+    api: Api,
+    hosts: HostReader,
+    failures: Failures,
+    state: HostState | None = None,
+    **more: kinds.HostField,
 ) -> SelectedRows:
     kind = KINDS[call["kind"]].with_fields(since=SINCE, **more)
     call.rights.demand_somewhere(kind.action)
-    selection = selection_of(call, kind, readable_agents(call, api, kind.action, failures))
+    agents = [state.agent] if state else readable_agents(call, api, kind.action, failures)
+    selection = selection_of(call, kind, agents, as_of=state.as_of if state else None)
     if call["match"] is not None:
         apply_match(hosts, selection, call["match"])
     return SelectedRows(hosts, selection)
@@ -132,7 +145,11 @@ def _values(call: Call, api: Api, hosts: HostReader) -> Answer:
 
 
 def _host(call: Call, api: Api, parameter: str = "agent_id") -> AgentRow:
-    return required_row(call, api, INVENTORY_READ, call[parameter])
+    """Return the agent of a parameter. A removed agent counts, because its past stays. Errors 1701, 4000."""
+    if (agent := api.agents.record(call[parameter])) is None or not agent.removed:
+        return required_row(call, api, INVENTORY_READ, call[parameter])
+    call.rights.demand(INVENTORY_READ, (row := AgentRow(agent, NEVER)).facts())
+    return row
 
 
 def _readable(call: Call, default: Iterable[str], *rows: AgentRow) -> list[HostKind]:
@@ -146,18 +163,20 @@ def _readable(call: Call, default: Iterable[str], *rows: AgentRow) -> list[HostK
 
 
 def _items(call: Call, api: Api, hosts: HostReader) -> Answer:
-    _host(call, api)
-    rows = _matching(call, api, hosts, Failures())
+    host, kind = _host(call, api), KINDS[call["kind"]]
+    call.rights.demand(kind.action, host.facts())
+    state = HostPast(call, api, hosts, host, [kind]).state(kind, moment_in(call, "as_of"))
+    rows = _matching(call, api, hosts, Failures(), state)
     order = "policy_id,id" if rows.kind.name == "checks" else rows.kind.identity[0]
     return _listed(row_page(rows, list_options(call.values), order))
 
 
 def _summary(call: Call, api: Api, hosts: HostReader) -> Answer:
     host, counts, items = _host(call, api), {}, {}
-    for kind in _readable(call, KINDS, host):
-        rows = SelectedRows(
-            hosts, selection_of(call, kind.with_fields(since=SINCE), [agent_number(host.agent.id)])
-        )
+    past = HostPast(call, api, hosts, host, readable := _readable(call, KINDS, host))
+    for kind in readable:
+        agent, as_of = past.state(kind, moment_in(call, "as_of"))
+        rows = SelectedRows(hosts, selection_of(call, kind.with_fields(since=SINCE), [agent], as_of=as_of))
         counts[kind.name] = rows.count()
         if kind.name in ("os", "hardware", "policies"):
             items[kind.name] = row_page(
@@ -176,43 +195,83 @@ def _span(call: Call, hosts: HostReader) -> tuple[int, int | None]:
     return hosts.kept_since if start is None else start, moment_in(call, "to")
 
 
+def _known(
+    call: Call, chosen: Sequence[HostKind], end: int | None, *pasts: HostPast
+) -> tuple[list[HostKind], list[Document]]:
+    """Return the kinds that all hosts had reported by `end`, and the gaps of an answer about them.
+
+    A default kind that no host reports is no gap, unless all kinds are missing.
+    """
+    unknown = [past.unknown(chosen, end) for past in pasts]
+    known = [kind for kind in chosen if not any(kind in lacking for lacking in unknown)]
+    start, gaps = moment_in(call, "from"), []
+    for past, lacking in zip(pasts, unknown, strict=True):
+        if len(lacking) < len(chosen) and not call["kinds"]:
+            lacking = [kind for kind in lacking if not all(kind in others for others in unknown)]
+        gaps += [past.gap("no_data", lacking)] if lacking else []
+        gaps += past.gaps(known, start, end)
+    return known, gaps
+
+
+def _timeline(
+    hosts: HostReader, past: HostPast, chosen: Sequence[HostKind], start: int, end: int | None
+) -> tuple[list[Document], bool]:
+    """Return the changes under all ids of a host, newest first, and False when older ones are missing."""
+    changes, is_complete, successor = list[Document](), True, None
+    for agent, last in reversed(past.enrollments):
+        if last <= start or not is_complete:
+            break
+        if successor is not None:
+            changes += enrollment_changes(hosts, chosen, HostState(agent, last), successor, start, end)
+        until = end if last == END_OF_TIME else min(last, END_OF_TIME if end is None else end)
+        listed, is_complete = host_changes(hosts, chosen, agent, start, until)
+        changes, successor = changes + listed, agent
+    return changes, is_complete
+
+
 def _changes(call: Call, api: Api, hosts: HostReader) -> Answer:
-    host = _host(call, api)
-    found, is_complete = host_changes(
-        hosts, _readable(call, LASTING, host), agent_number(host.agent.id), *_span(call, hosts)
-    )
-    return _listed(_cut(call, found), is_complete=is_complete)
+    host, (start, end) = _host(call, api), _span(call, hosts)
+    past = HostPast(call, api, hosts, host, chosen := _readable(call, LASTING, host))
+    changes, is_complete = _timeline(hosts, past, chosen, start, end)
+    return _listed(_cut(call, changes), is_complete=is_complete, gaps=_known(call, chosen, end, past)[1])
 
 
 def _diff(call: Call, api: Api, hosts: HostReader) -> Answer:
-    host, (start, end), found = _host(call, api), _span(call, hosts), []
-    if call["other"] is None:
-        for kind in _readable(call, LASTING, host):
-            found += time_differences(hosts, kind, agent_number(host.agent.id), start, end)
-    elif call["from"] is None:
-        other = _host(call, api, "other")
-        for kind in _readable(call, LASTING, host, other):
-            found += host_differences(
-                hosts, kind, agent_number(host.agent.id), agent_number(other.agent.id), end
-            )
-    else:
-        raise failure(1307, "two hosts are compared at one moment; give 'to' without 'from'")
-    return _listed(_cut(call, found))
+    rows, (start, end), changes = [_host(call, api)], _span(call, hosts), []
+    if call["other"] is not None:
+        if call["from"] is not None:
+            raise failure(1307, "two hosts are compared at one moment; give 'to' without 'from'")
+        rows.append(_host(call, api, "other"))
+    chosen = _readable(call, LASTING, *rows)
+    demand_kept(hosts, start)
+    demand_kept(hosts, end)
+    pasts = [HostPast(call, api, hosts, row, chosen) for row in rows]
+    known, gaps = _known(call, chosen, end, *pasts)
+    for kind in known:
+        before, after = pasts[0].state(kind, start if len(pasts) == 1 else end), pasts[-1].state(kind, end)
+        if len(pasts) > 1:
+            changes += host_differences(hosts, kind, before, after)
+        elif before.agent == after.agent:
+            changes += time_differences(hosts, kind, after.agent, before.as_of or 0, after.as_of)
+        else:
+            changes += enrollment_differences(hosts, kind, before, after)
+    return _listed(_cut(call, changes), gaps=gaps)
 
 
 def _moment(call: Call, api: Api, hosts: HostReader) -> Answer:
-    host, as_of = _host(call, api), moment_in(call, "at")
-    agent, now = agent_number(host.agent.id), moment_of(call.at)
+    host, as_of, now = _host(call, api), moment_in(call, "at"), moment_of(call.at)
     at = now if as_of is None else min(as_of, now)
+    past = HostPast(call, api, hosts, host, watched := _readable(call, ["files"], host))
+    states = {name: past.state(KINDS[name], as_of) for name in ("processes", "ports", "users")}
     active = {
-        name: RowSelection(KINDS[name].with_fields(since=SINCE), [agent], as_of)
-        for name in ("processes", "ports", "users")
+        name: RowSelection(KINDS[name].with_fields(since=SINCE), [state.agent], state.as_of)
+        for name, state in states.items()
     }
     active["ports"].require_listening()
     active["users"].conditions.append("r.login_status > 0")
     options = list_options(call.values)
     pages = {name: row_page(SelectedRows(hosts, each), options, "-since") for name, each in active.items()}
-    files, _ = host_changes(hosts, _readable(call, ["files"], host), agent, at - RECENT_S * SECOND, as_of)
+    files, _ = _timeline(hosts, past, watched, at - RECENT_S * SECOND, as_of)
     pages["files"] = _cut(call, files)
     lists = {name: {"items": page.items, "total": page.total} for name, page in pages.items()}
     return _of_host(host, at=formats.moment(at // SECOND), **lists)

@@ -12,6 +12,7 @@ from typing import Any
 
 from garrison.api.http.codes import CODES, REGISTRY_CODES, REMEDIATIONS, TITLES
 from garrison.ground.errors import EngineAway, EngineLost, FabricError, GarrisonError, Refused, StoreError
+from garrison.hosts.reader_load import StoreUnderRepair
 
 MAX_DETAIL = 1000
 """Halving it cuts off more lists of faults; doubling it makes error answers longer."""
@@ -85,6 +86,10 @@ def translated(error: GarrisonError) -> ApiError:
         return failure(3023, detail, status=503, Retry_After="5")
     if isinstance(error, FabricError):
         return failure(3018, str(error))
+    if isinstance(error, StoreUnderRepair):
+        return failure(
+            1006, f"the host states cannot be read now: {error.reason}", status=503, Retry_After="5"
+        )
     if isinstance(error, StoreError):
         return failure(1006, f"the node cannot write or read one of its files: {error.reason}", status=500)
     return failure(1000, str(error))

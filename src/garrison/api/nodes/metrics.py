@@ -163,6 +163,13 @@ def _of_events(report: MetricFigures) -> list[Metric]:
             "counter",
         ),
         by(
+            "reason",
+            "garrison_host_drops_total",
+            "Messages about hosts, answers to them, and alerts about vulnerabilities that were dropped.",
+            report.status.host_drops,
+            "counter",
+        ),
+        by(
             "memory",
             "garrison_forgotten_total",
             "Entries that bounded memory dropped.",

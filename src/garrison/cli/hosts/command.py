@@ -11,7 +11,16 @@ from typing import Any, Generic, TypeVar
 from msgspec import Struct
 
 from garrison.cli.agents import agent_id_of
-from garrison.cli.hosts.table_text import SHOWN, CountedValue, ListedChange, cell, sides, time_text, value_row
+from garrison.cli.hosts.table_text import (
+    SHOWN,
+    CountedValue,
+    DataGap,
+    ListedChange,
+    cell,
+    sides,
+    time_text,
+    value_row,
+)
 from garrison.cli.target.client import QueryValues
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import add_json_option, print_table
@@ -43,6 +52,7 @@ class HostItems(Struct, Generic[T], frozen=True):
     affected_items: list[T]
     total_affected_items: int
     is_complete: bool = True
+    gaps: Sequence[DataGap] = ()
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -158,8 +168,10 @@ def _print(
         print_json(data["affected_items"])
     elif page.affected_items:
         print_table(header, map(row, page.affected_items))
-    else:
+    elif not any(gap.reason == "no_data" for gap in page.gaps):
         print("No differences." if options.action else _no_match(options), file=sys.stderr)
+    for gap in page.gaps:
+        print(gap, file=sys.stderr)
     if page.total_affected_items > len(page.affected_items):
         print(
             f"{len(page.affected_items)} of {page.total_affected_items} rows: raise --limit", file=sys.stderr

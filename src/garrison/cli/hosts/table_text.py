@@ -37,6 +37,23 @@ class ListedChange(Struct, frozen=True):
     time: str = ""
 
 
+class DataGap(Struct, frozen=True):
+    """A reason why an answer about a host is partial."""
+
+    agent_name: str
+    reason: str
+    kinds: Sequence[str]
+    since: str = ""
+
+    def __str__(self) -> str:
+        kinds = ", ".join(self.kinds)
+        if self.reason == "no_data":
+            return f"There is no data of {self.agent_name} for: {kinds}."
+        if self.reason == "starts_later":
+            return f"The data of {self.agent_name} begins at {time_text(self.since)} or later for: {kinds}."
+        return f"{self.agent_name} has not sent all rows yet for: {kinds}."
+
+
 class CountedValue(Struct, frozen=True):
     """A value with the number of its hosts, and a few of them."""
 

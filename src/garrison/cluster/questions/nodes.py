@@ -81,6 +81,8 @@ class OwnStatus(Struct, kw_only=True, frozen=True):
     refusal: str = ""
     """The reason why the node cannot join its cluster, with the remedy."""
     lost: int
+    host_drops: Mapping[str, int] = {}
+    """Messages about hosts, answers to them, and alerts about vulnerabilities that were dropped, by reason."""
 
 
 @row("status", Via.SOCKET)

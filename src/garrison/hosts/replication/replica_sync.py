@@ -19,8 +19,8 @@ from garrison.ground.tasks import Stop, Wakeup, first_of, pause, run_all
 from garrison.hosts.replication.positions import better_nodes, continues, next_sequence
 from garrison.hosts.replication.snapshot_serve import HostSnapshots
 from garrison.hosts.replication.writer_client import WriterProcess
-from garrison.hosts.replication.writer_orders import ApplyEntries, OpenStore, WriterOrder
-from garrison.hosts.schema import RESTORED
+from garrison.hosts.replication.writer_orders import ApplyEntries, CheckStore, OpenStore, WriterOrder
+from garrison.hosts.schema import REPAIRING, RESTORED, SUSPECT
 from garrison.hosts.writing.batch import BatchOutcome, LogPosition
 
 log = logging.getLogger(__name__)
@@ -138,9 +138,27 @@ class HostReplica:
             if None in found and await self._entries.span() != span:
                 return True  # otherwise the engine has lost the entry for good
             await self._order(ApplyEntries(span.id, last, [each for each in found if each is not None]))
+        if last >= span.last:
+            self._path.with_name(REPAIRING).unlink(missing_ok=True)
         return last < span.last
 
+    @property
+    def is_current(self) -> bool:
+        """True when the store has all entries that this node knows of."""
+        return not self.problem and self.position.sequence >= self._span.last
+
+    @property
+    def is_damaged(self) -> bool:
+        """True from a reader's report of damage until the store is checked or rebuilt."""
+        return any(self._path.with_name(mark).exists() for mark in (SUSPECT, REPAIRING))
+
     async def _open(self) -> None:
+        if (suspect := self._path.with_name(SUSPECT)).exists():
+            try:
+                if self._path.exists():
+                    await self._order(CheckStore())
+            finally:
+                suspect.unlink(missing_ok=True)
         if (restored := self._path.with_name(RESTORED)).exists():
             await self._order(OpenStore(str(restored)))
         elif not self._path.exists():

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import logging
-from collections import deque
-from collections.abc import Awaitable, Callable
+from collections import Counter, deque
+from collections.abc import Awaitable, Callable, Iterable
 
 from garrison.ground.clock import Clock
 from garrison.ground.limits.rate import RateLimit, WindowLimit
@@ -28,6 +28,12 @@ DUMP_AFTER_S = 360.0
 twice. Doubled: results that only the store has lost are missing for longer."""
 MAX_DUMPS = 100_000
 """Policies with missing results. Halved: more of them wait for their next scan. Doubled: more memory."""
+STALLED_S = 15.0
+"""A synchronization without a message for this time has lost rows or answers, so the node asks for the rest."""
+MAX_RESUMED = 1000
+"""Stalled synchronizations that one round asks for. The others follow in the next rounds."""
+PROBLEM_S = 3600.0
+"""The status names an agent for this time after a refused message."""
 _DAY = 86400
 
 
@@ -43,6 +49,11 @@ class HostReplies:
         self._wakeup = Wakeup()
         self._dumps: dict[tuple[int, str], float] = {}
         self._dump_limit = WindowLimit(8, _DAY)
+        self.dropped = Counter({"refused": 0, "answers": 0})
+        """Messages beyond the limits of their agent or unreadable, at least one for each batch; and unsent answers."""
+        self._incomplete: dict[str, tuple[float, str]] = {}
+        self._resumed: dict[tuple[int, bytes, str], tuple[float, float]] = {}
+        """The time of the next request, and the pause before it, by agent, request and session."""
         self._told = WindowLimit(1, _DAY)
         self._log_limit = RateLimit(burst=20, per_s=0.1)
 
@@ -64,8 +75,31 @@ class HostReplies:
     def report(self, agent: str, fault: str) -> None:
         """Log the first fault of an agent in a day."""
         now = self._clock.monotonic()
+        self.dropped["refused"] += 1
+        self._incomplete[agent] = now, fault
         if not self._told.take(agent, now) and self._log_limit.allows("", now):
             log.warning("The state of agent %s may be incomplete: %s.", agent, printable(fault, 250))
+
+    def problem(self) -> str:
+        """Return a text about the agents whose messages were refused within PROBLEM_S; empty without any."""
+        since = self._clock.monotonic() - PROBLEM_S
+        self._incomplete = {agent: last for agent, last in self._incomplete.items() if last[0] > since}
+        if not self._incomplete:
+            return ""
+        agent, (_, fault) = max(self._incomplete.items(), key=lambda pair: pair[1])
+        others = f" and of {len(self._incomplete) - 1} more" if len(self._incomplete) > 1 else ""
+        return f"the state of agent {agent}{others} may be incomplete: {printable(fault, 250)}"
+
+    def resume(self, stalled: Iterable[tuple[int, bytes, str]]) -> None:
+        """Send the requests of stalled synchronizations, given as agent, request and session. The pauses double."""
+        now, known, room = self._clock.monotonic(), self._resumed, MAX_RESUMED
+        self._resumed = {}
+        for sync in stalled:
+            due, pause_s = known.get(sync, (now, STALLED_S))
+            if due <= now and room:
+                self._queue(*sync[:2])
+                due, pause_s, room = now + 2 * pause_s, 2 * pause_s, room - 1
+            self._resumed[sync] = due, pause_s
 
     def request_results(self) -> None:
         """Request the results that are still missing after DUMP_AFTER_S."""
@@ -80,6 +114,8 @@ class HostReplies:
             self._waiting.append((agent, message))
             self._waiting_bytes += len(message)
             self._wakeup.set()
+        else:
+            self.dropped["answers"] += 1
 
     async def run(self, stop: Stop) -> None:
         """Send the answers until `stop`."""

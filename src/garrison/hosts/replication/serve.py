@@ -4,7 +4,7 @@
        ▲                                                  │
        └──────────────────── replies ◀────────────────────┘
 
-A restricted node has only intake and sender. The master also orders the deletion of removed agents and of old history.
+A restricted node has only intake and sender. The master also ends the rows of removed agents, and deletes old history.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ from garrison.ground.batches import batched
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import FabricError, PeerError, Refused, StoreError
-from garrison.ground.tasks import Stop, Wakeup, first_of
-from garrison.hosts.reader_load import read_hosts
+from garrison.ground.tasks import Stop, Wakeup, first_of, pause
+from garrison.hosts.reader_load import RunningSync, read_hosts
 from garrison.hosts.replication.replica_sync import APPENDED, HostReplica
-from garrison.hosts.replication.replies_client import HostReplies
+from garrison.hosts.replication.replies_client import STALLED_S, HostReplies
 from garrison.hosts.replication.sender_client import BatchSender
 from garrison.hosts.schema import SECOND, agent_number, agent_text, moment_of, store_path, time_of
-from garrison.hosts.tables import HostTable
+from garrison.hosts.tables import FIM_TABLES, INVENTORY_TABLES, TABLES, HostTable
 from garrison.hosts.writing.batch import HostBatch, decode_host_batch
 from garrison.hosts.writing.upkeep_store import PRUNE_STEPS
 
@@ -53,6 +53,10 @@ ELECTION_S, ELECTION_POLL_S = 120.0, 1.0
 until the upkeep. Doubled: the node polls for longer."""
 MAX_ORDERED = 100
 """Agents in one order. Halved: more entries in the log. Doubled: a mass removal delays answers for longer."""
+MAX_RETIRED = 10
+"""Removed agents whose rows one order moves into the history. The others follow in the next orders."""
+RESUME_EVERY_S = 5.0
+"""Interval of the search for stalled synchronizations."""
 _DAY = 86400
 
 
@@ -68,6 +72,10 @@ class HostDependencies:
     send: Callable[[str, bytes], Awaitable[object]]
     node_of: Callable[[str], str]
     is_registered: Callable[[str], bool]
+    is_reserved: Callable[[str], bool]
+    """True for a removed agent whose id no other agent can get."""
+    session_of: Callable[[str], str]
+    """The agent's session; empty while it has none."""
     may_delete: Callable[[], bool]
     """True on the master, while its registry is complete."""
 
@@ -88,6 +96,7 @@ class HostStates:
         """Removals that this node saw while it was not the master, each with the time to forget it."""
         self._wakeup = Wakeup()
         self._overload = ""
+        self._overflowed = 0
         self.replica = HostReplica(link, self._log, self.path, clock, deps.peers, self._replies.take)
 
     @property
@@ -97,12 +106,18 @@ class HostStates:
 
     def problems(self) -> list[str]:
         """Return the texts for the node's status."""
-        found = [each for each in (self.replica.problem, self._sender.problem, self._overload) if each]
+        damage = "the host states on this node are damaged and being repaired: ask another node meanwhile"
+        texts = self.replica.problem, self._sender.problem, self._overload, self._replies.problem()
+        found = [text for text in (damage if self.replica.is_damaged else "", *texts) if text]
         if self.moment > moment_of(self._deps.clock.now()) + _DAY * SECOND:
             found.append(
                 f"the host states are dated {time_of(self.moment):%Y-%m-%d}: check the clocks of all nodes"
             )
         return found
+
+    def dropped(self) -> dict[str, int]:
+        """Return the numbers of dropped messages and answers since the start, by reason."""
+        return {"queue_full": self._overflowed + self._sender.intake.dropped, **self._replies.dropped}
 
     def take(self, agent: str, queue: str, text: bytes, at: float) -> None:
         """Take a message of one of `batch.QUEUES`, which arrived at `at`, in Unix seconds."""
@@ -137,7 +152,7 @@ class HostStates:
                 raise FabricError("the cluster has taken the change, but this node has not applied it yet")
 
     def remove(self, agent: str) -> None:
-        """Erase the rows of a removed agent soon, if this node is the master or becomes it within ELECTION_S."""
+        """End the rows of a removed agent soon, if this node is the master or becomes it within ELECTION_S."""
         if not self.moment:
             return
         if self._deps.may_delete():
@@ -150,7 +165,7 @@ class HostStates:
         """Run until `stop`."""
         duties = [self._sender.run(stop), self._replies.run(stop), self._rounds(stop)]
         if not isinstance(self._deps.link, GatewayLink):
-            duties.append(self.replica.run(stop))
+            duties += [self.replica.run(stop), self._resume_syncs(stop)]
         (await first_of(stop.wait(), *duties)).result()
         await self._sender.finish(FINISH_WITHIN_S)
 
@@ -178,18 +193,51 @@ class HostStates:
             await first_of(self._wakeup.wait(stop), clock.sleep(ROUND_S), self._take_over_removals())
             self._replies.request_results()
             dropped, intake.dropped, self._overload = intake.dropped, 0, ""
+            self._overflowed += dropped
             if dropped:
                 self._overload = (
                     f"{dropped} messages about host states found the queue full: agents send them again"
                 )
                 log.warning("%s", self._overload)
             try:
-                await self._erase_removed()
+                await self._end_removed()
                 if clock.monotonic() >= upkeep_at and self.moment and self._deps.may_delete():
                     upkeep_at = clock.monotonic() + UPKEEP_EVERY_S
                     await self.upkeep()
             except (FabricError, StoreError) as error:
                 log.warning("Old host states are deleted later: %s", error)
+
+    async def _resume_syncs(self, stop: Stop) -> None:
+        """Ask agents for the rest of synchronizations that stalled, for example with a killed node."""
+        deps, idle_at = self._deps, 0
+        while await pause(deps.clock, RESUME_EVERY_S, stop):
+            if self.replica.is_damaged:
+                self.replica.wakeup.set()
+            if (moment := self.moment) == idle_at or not self.replica.is_current or self._sender.problem:
+                continue
+            try:
+                syncs, stalled = await asyncio.to_thread(self._stalled_syncs)
+            except StoreError as error:
+                log.debug("Stalled synchronizations are resumed later: %s", error)
+                continue
+            idle_at = 0 if syncs else moment
+            trusted, is_master = set(deps.peers()), deps.may_delete()
+            own = []
+            for sync in stalled:
+                node, session = deps.node_of(agent := agent_text(sync.agent)), deps.session_of(agent)
+                if session and (node == deps.link.node_name or (is_master and node not in trusted)):
+                    own.append((sync.agent, sync.request, session))
+            self._replies.resume(own)
+
+    def _stalled_syncs(self) -> tuple[int, list[RunningSync]]:
+        """Return the number of running synchronizations, and those whose module has sent nothing for STALLED_S."""
+        since = moment_of(self._deps.clock.now()) - int(STALLED_S * SECOND)
+        with read_hosts(self.path) as hosts:
+            syncs = [sync for sync in hosts.running_syncs() if sync.request]
+            recent = hosts.changed_tables((*INVENTORY_TABLES, *FIM_TABLES), since)
+        active = [*recent, *(sync for sync in syncs if sync.active > since)]
+        busy = {(each.agent, each.table in FIM_TABLES) for each in active}
+        return len(syncs), [sync for sync in syncs if (sync.agent, sync.table in FIM_TABLES) not in busy]
 
     async def _take_over_removals(self) -> None:
         """Return when this node has become the master, and has queued the removals that may have had none."""
@@ -201,23 +249,37 @@ class HostStates:
         self._removed += [agent_number(each) for each in self._unordered if not deps.is_registered(each)]
         self._unordered.clear()
 
-    async def _erase_removed(self) -> None:
-        while some := self._removed[:MAX_ORDERED]:
-            await self._order(HostBatch(erased=some))
+    async def _end_removed(self) -> None:
+        """Move the rows of removed agents into the history. Erase them where another agent can get the id."""
+        while some := self._removed[:MAX_RETIRED]:
+            kept = [agent for agent in some if self._deps.is_reserved(agent_text(agent))]
+            erased = [agent for agent in some if agent not in kept]
+            await self._order(
+                HostBatch(cleared=[(agent, name) for agent in kept for name in TABLES], erased=erased)
+            )
             del self._removed[: len(some)]
 
     async def upkeep(self) -> None:
-        """Erase the agents whose removal was missed, and delete old history once a day."""
+        """End the agents whose removal was missed, and delete old history once a day."""
+        deps = self._deps
         agents, pruned_until = await asyncio.to_thread(self._survey)
-        for agent in map(agent_text, agents):
-            if not self._deps.is_registered(agent):
-                self.remove(agent)
-        await self._erase_removed()
-        kept_since = min(self.moment, moment_of(self._deps.clock.now())) - self._max_age_s * SECOND
+        retired = {}
+        for agent, (rows, changed) in agents.items():
+            if deps.is_registered(identity := agent_text(agent)):
+                continue
+            if rows or not deps.is_reserved(identity):
+                self.remove(identity)
+            else:
+                retired[agent] = changed
+        await self._end_removed()
+        kept_since = min(self.moment, moment_of(deps.clock.now())) - self._max_age_s * SECOND
+        expired = [agent for agent, changed in retired.items() if changed <= kept_since]
+        for some in batched(expired, MAX_ORDERED):
+            await self._order(HostBatch(erased=list(some)))
         if kept_since - pruned_until >= _DAY * SECOND:
             for step in PRUNE_STEPS:
                 await self._order(HostBatch(pruned=step, kept_since=kept_since))
 
-    def _survey(self) -> tuple[list[int], int]:
+    def _survey(self) -> tuple[dict[int, tuple[int, int]], int]:
         with read_hosts(self.path) as hosts:
-            return hosts.agents(), hosts.kept_since
+            return hosts.sizes(), hosts.kept_since

@@ -17,6 +17,7 @@ from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, Refused, StoreError
 from garrison.ground.questions import Count, Name, Question, Via, row
 from garrison.ground.tasks import start
+from garrison.hosts.reader_load import report_damage
 from garrison.hosts.writing.upkeep_store import copy_store
 
 PIECE_BYTES = 512 << 10
@@ -113,7 +114,11 @@ class HostSnapshots:
         """Return a snapshot without a name, so that it disappears with this process."""
         path = self._path.with_name("outgoing.db")
         self._require_room(2 * self._path.stat().st_size)
-        copy_store(self._path, path)
+        try:
+            copy_store(self._path, path)
+        except StoreError:
+            report_damage(self._path)
+            raise
         file = path.open("rb")
         path.unlink()
         return file

@@ -23,6 +23,10 @@ class OpenStore(Struct, tag=True):
     replacement: str = ""
 
 
+class CheckStore(Struct, tag=True):
+    """Read the whole store, because a reader met damage. A damaged file is moved aside, which is a fault."""
+
+
 class WriterReply(Struct):
     """The result of an order. The node ends the process after a `fault`. `warnings` are for the node's log."""
 
@@ -32,4 +36,4 @@ class WriterReply(Struct):
     fault: str = ""
 
 
-WriterOrder = ApplyEntries | OpenStore
+WriterOrder = ApplyEntries | OpenStore | CheckStore

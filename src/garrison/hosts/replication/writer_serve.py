@@ -15,15 +15,18 @@ import msgspec
 
 from garrison.ground.errors import PeerError, StoreError
 from garrison.ground.request_process import serve_requests
+from garrison.hosts.reader_load import is_damage
 from garrison.hosts.replication.writer_orders import (
     ApplyEntries,
+    CheckStore,
+    OpenStore,
     WriterOrder,
     WriterReply,
 )
 from garrison.hosts.schema import moment_of
 from garrison.hosts.writing.batch import BATCH_FORMAT, decode_host_batch
 from garrison.hosts.writing.store import HostWriter
-from garrison.hosts.writing.upkeep_store import open_store, replace_store
+from garrison.hosts.writing.upkeep_store import find_damage, move_aside, open_store, replace_store
 
 
 def _apply(writer: HostWriter, order: ApplyEntries) -> WriterReply:
@@ -54,20 +57,21 @@ class _WrittenFile:
             reply = self._carry_out(msgspec.msgpack.decode(request, type=WriterOrder))
         except (sqlite3.Error, StoreError, PeerError, OSError) as error:
             self.close()
-            reply, path = WriterReply(fault=str(error)), self._path
-            if getattr(error, "sqlite_errorcode", 0) & 0xFF in (
-                sqlite3.SQLITE_CORRUPT,
-                sqlite3.SQLITE_NOTADB,
-            ):
-                reply.fault += f"; it was moved to {path.replace(path.with_suffix('.damaged')).name}"
+            reply = self._give_up(str(error)) if is_damage(error) else WriterReply(fault=str(error))
         return msgspec.msgpack.encode(reply)
 
+    def _give_up(self, damage: str) -> WriterReply:
+        self.close()
+        return WriterReply(fault=f"{damage}; it was moved to {move_aside(self._path).name}")
+
     def _carry_out(self, order: WriterOrder) -> WriterReply:
+        if isinstance(order, CheckStore) and (damage := find_damage(self._path)):
+            return self._give_up(f"it is damaged: {damage}")
         db = self._db = self._db or open_store(self._path)
         self._writer = self._writer or HostWriter(db)
         if isinstance(order, ApplyEntries):
             return _apply(self._writer, order)
-        if order.replacement:
+        if isinstance(order, OpenStore) and order.replacement:
             replace_store(db, Path(order.replacement))
             self._writer = HostWriter(db)
         return WriterReply(self._writer.position)

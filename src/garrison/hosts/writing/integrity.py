@@ -77,9 +77,13 @@ class TableRepair:
             self._requested[place] = self._requested.get(place, 0) + 1
             if self._requested[place] > MAX_UNANSWERED:
                 self._searched_id = check.id
-        verb = "checksum_fail" if rows or check.id == self._searched_id else "no_data"
-        begin, end = (key.decode("utf-8", "surrogateescape") for key in (check.begin, check.end))
-        named = json.dumps(
-            {"begin": begin, "end": end, "id": check.id}, ensure_ascii=False, separators=(",", ":")
-        )
-        return PREFIX + f"{check.component} dbsync {verb} {named}".encode("utf-8", "surrogateescape")
+        return encode_answer(check, "checksum_fail" if rows or check.id == self._searched_id else "no_data")
+
+
+def encode_answer(check: RangeCheck, verb: str) -> bytes:
+    """Return the control message `no_data` or `checksum_fail` for the range of a check."""
+    begin, end = (key.decode("utf-8", "surrogateescape") for key in (check.begin, check.end))
+    named = json.dumps(
+        {"begin": begin, "end": end, "id": check.id}, ensure_ascii=False, separators=(",", ":")
+    )
+    return PREFIX + f"{check.component} dbsync {verb} {named}".encode("utf-8", "surrogateescape")

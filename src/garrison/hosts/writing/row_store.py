@@ -93,6 +93,15 @@ class RowStore:
             state = self._states[agent, table] = TableState(*(found.fetchone() or ())[2:])
         return state
 
+    def last_change(self, agent: int, table: HostTable) -> int:
+        """Return the moment at which a host's table last changed; 0 for never."""
+        if state := self._states.get((agent, table)):
+            return state.changed
+        row = self._run(
+            "SELECT changed FROM host_tables WHERE agent = ? AND name = ?", (agent, table.name)
+        ).fetchone()
+        return int(row[0]) if row else 0
+
     def budget(self, agent: int) -> AgentBudget:
         """Return an agent's budget; `flush` stores changes to it."""
         if (budget := self._budgets.get(agent)) is None:
@@ -172,6 +181,7 @@ class RowStore:
             self._states[agent, table] = TableState(changed=self.moment, erased=self.moment)
             self.release(agent, table)
         self._run("DELETE FROM budgets WHERE agent = ?", (agent,))
+        self._run("DELETE FROM syncs WHERE agent = ?", (agent,))
 
     def ordered(self, agent: int, table: HostTable) -> OrderedChecksums:
         """Return the checksums of a host's table. They follow all writes, and stay in memory until `release`."""

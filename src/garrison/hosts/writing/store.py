@@ -11,6 +11,7 @@ from garrison.hosts.schema import END_OF_TIME, SECOND
 from garrison.hosts.tables import (
     FIM_TABLES,
     NOT_APPLICABLE,
+    PACKAGES,
     ROOTCHECK,
     SCA_CHECKS,
     SCA_POLICIES,
@@ -30,6 +31,7 @@ from garrison.hosts.writing.reports import (
     TableSweep,
 )
 from garrison.hosts.writing.row_store import RowStore
+from garrison.hosts.writing.sync_store import SyncStore, check_digest
 from garrison.hosts.writing.upkeep_store import PRUNE_STEPS, prune
 
 MAX_REPAIRS = 50_000
@@ -53,6 +55,9 @@ class HostWriter:
             *db.execute("SELECT log, sequence, moment, batches FROM progress").fetchone()
         )
         self._rows = RowStore(db, self.position.moment)
+        self._syncs = SyncStore(db, self._rows)
+        self._touched: dict[tuple[int, HostTable], bool] = {}
+        """The tables that this batch has changed, with True after an event of the agent."""
         self._repairs: OrderedDict[tuple[int, HostTable], TableRepair] = OrderedDict()
 
     def apply(self, batch: HostBatch, taken: int = END_OF_TIME) -> BatchOutcome:
@@ -68,12 +73,19 @@ class HostWriter:
             return outcome
         db.execute("REPLACE INTO senders VALUES (?, ?)", sent)
         rows.moment = max(rows.moment, min(batch.moment - 1, taken + MAX_AHEAD_S * SECOND))
+        touched = self._touched
         for agent, queue, text in batch.messages:
             try:
                 for report in read_reports(queue, text, rows.moment + 1):
                     rows.moment += 1
                     if type(report) is RowReport:
                         rows.put(agent, report, len(text))
+                        if report.is_event:
+                            touched[agent, report.table] = True
+                        elif queue == "5":
+                            touched.setdefault((agent, report.table), False)
+                        elif report.table is PACKAGES and not rows.state(agent, PACKAGES).is_filled:
+                            self._syncs.note_first_list(agent, PACKAGES)
                     else:
                         self._take(agent, report, outcome)
             except PeerError as error:
@@ -91,6 +103,7 @@ class HostWriter:
                 outcome.faults[agent] = (
                     f"a message met a bug: {error!r}"  # it must not stop the log on all nodes
                 )
+        self._end_syncs()
         self._carry_out(batch)
         rows.flush()
         return outcome
@@ -101,6 +114,14 @@ class HostWriter:
         self._db.execute("UPDATE progress SET log = ?, sequence = ?, moment = ?, batches = ?", place)
         self._db.commit()
         self.position = LogPosition(*place)
+
+    def _end_syncs(self) -> None:
+        for (agent, table), has_event in self._touched.items():
+            if self._syncs.end_if_complete(agent, table):
+                self._repairs.pop((agent, table), None)
+            elif has_event:
+                self._syncs.note_event(agent, table)
+        self._touched.clear()
 
     def _carry_out(self, batch: HostBatch) -> None:
         rows = self._rows
@@ -122,6 +143,7 @@ class HostWriter:
         match report:
             case RowDeletion(table, key):
                 rows.delete(agent, table, key)
+                self._touched[agent, table] = True
             case RangeCheck():
                 self._check_range(agent, report, outcome)
             case TableSweep(table):
@@ -149,24 +171,28 @@ class HostWriter:
         for key, checksum in checksums.items():
             if not sweep.keeps(key, checksum):
                 self._rows.delete(agent, sweep.table, key)
+        self._syncs.end(agent, sweep.table)
 
     def _check_range(self, agent: int, check: RangeCheck, outcome: BatchOutcome) -> None:
         rows, table = self._rows, check.table
         state, budget = rows.state(agent, table), rows.budget(agent)
         if check.is_global and table not in FIM_TABLES:
             state.scan_end = rows.moment
-        digest = hashlib.blake2b(
-            ascii((check.begin, check.end, check.checksum)).encode(), digest_size=16
-        ).digest()
+        if check.is_global and self._touched.pop((agent, table), None) is not None:
+            self._syncs.end_if_complete(agent, table)  # the last rows came in this batch
+        digest = check_digest(check.begin, check.end, check.checksum)
         if check.is_global and state.verified == digest:
+            self._syncs.end(agent, table)
             return
         budget.take_work(state.rows if check.is_global else 1)
         ordered = rows.ordered(agent, table)
         for key in reversed(ordered.surplus(check)):
             rows.delete(agent, table, key)
+        self._touched.setdefault((agent, table), False)
         count, checksum = ordered.of_range(check.begin, check.end)
         budget.work += count // _ROWS_IN_MEMORY
         if not count or checksum != check.checksum:
+            self._syncs.note_failed_check(agent, check)
             budget.take_change(table, 0, is_new=not count)  # rows that would be refused are not requested
             repair = self._repairs.setdefault((agent, table), TableRepair())
             outcome.answers.append((agent, repair.answer(check, count)))
@@ -178,6 +204,7 @@ class HostWriter:
                 self._repairs.popitem(last=False)
         elif check.is_global:
             state.verified, state.is_filled = digest, True
+            self._syncs.end(agent, table)
             rows.release(agent, table)
             self._repairs.pop((agent, table), None)
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from garrison.ground.errors import StoreError
 from garrison.hosts.reader_load import connect_readonly
-from garrison.hosts.schema import SCHEMA_VERSION, schema_script
+from garrison.hosts.schema import REPAIRING, SCHEMA_VERSION, SYNCS_SCRIPT, schema_script
 from garrison.hosts.tables import FIM_TABLES, TABLES
 
 CACHE_KIB = 64 << 10
@@ -39,7 +39,7 @@ def open_store(path: Path) -> sqlite3.Connection:
         db.executescript(
             f"PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA cache_size = -{CACHE_KIB};"
             f"PRAGMA wal_autocheckpoint = {CHECKPOINT_PAGES}; PRAGMA journal_size_limit = {CHECKPOINT_PAGES * 8192};"
-            "PRAGMA secure_delete = OFF;"
+            f"PRAGMA secure_delete = OFF; {SYNCS_SCRIPT}"
         )
     except (sqlite3.Error, StoreError):
         db.close()
@@ -83,7 +83,20 @@ def replace_store(db: sqlite3.Connection, source: Path) -> None:
         raise StoreError(str(source), f"it cannot replace the store: {error}") from error
     finally:
         source.unlink(missing_ok=True)
-    db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+    db.executescript(f"{SYNCS_SCRIPT} PRAGMA wal_checkpoint(TRUNCATE);")
+
+
+def find_damage(path: Path) -> str:
+    """Read the whole store from the disk, and return its first fault; empty for a sound one."""
+    with closing(connect_readonly(path)) as db:
+        verdict = str(db.execute("PRAGMA integrity_check(1)").fetchone()[0])
+    return "" if verdict == "ok" else " ".join(verdict.split())
+
+
+def move_aside(path: Path) -> Path:
+    """Return the new name of a damaged store. Readers refuse to answer until the node has rebuilt it."""
+    path.with_name(REPAIRING).touch()
+    return path.replace(path.with_suffix(".damaged"))
 
 
 def _check_file(db: sqlite3.Connection, path: Path) -> None:
@@ -109,6 +122,7 @@ def prune(db: sqlite3.Connection, step: str, kept_since: int) -> None:
         else f"SELECT key FROM {name}_now UNION ALL SELECT key FROM {name}_past"
         for name, table in TABLES.items()
     )
+    db.execute("DELETE FROM syncs WHERE ended <= ?", (kept_since,))
     db.execute(f"DELETE FROM row_keys WHERE id NOT IN ({used})")
     db.execute(
         "DELETE FROM host_tables WHERE erased BETWEEN 1 AND ? AND agent NOT IN (SELECT agent FROM budgets)",

@@ -309,6 +309,18 @@
     <group>pci_dss_11.2.1,nist_800_53_RA.5,</group>
   </rule>
 
+  <rule id="203507" level="12">
+    <if_sid>203500</if_sid>
+    <field name="vulnerability.status" type="pcre2">^Active$</field>
+    <field name="vulnerability.kev" type="pcre2">^\d{4}-</field>
+    <options>no_full_log</options>
+    <description>$(vulnerability.package.name) has the vulnerability $(vulnerability.cve), which attackers exploit.</description>
+    <mitre>
+      <id>T1190</id>
+    </mitre>
+    <group>known_exploited,pci_dss_11.2.1,nist_800_53_RA.5,</group>
+  </rule>
+
   <rule id="203506" level="13">
     <if_sid>203500</if_sid>
     <field name="vulnerability.status" type="pcre2">^Active$</field>

@@ -1,44 +1,104 @@
-"""Finds new and solved findings by comparing two positions. The history has both, so any node can continue the work."""
+"""Finds new, worse and solved findings by comparing two positions.
+
+The history has both, so any node can continue the work.
+"""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
-from itertools import islice
+from collections.abc import Callable, Sequence
+from typing import Literal, NamedTuple
 
 from garrison.hosts.schema import agent_text
-from garrison.hosts.tables import OSINFO, PACKAGES
+from garrison.hosts.tables import JUDGED_TABLES
 from garrison.vulnerabilities.exports import alert_event
 from garrison.vulnerabilities.findings.fleet import DecisionBook
 from garrison.vulnerabilities.findings.host import HostDossier
-from garrison.vulnerabilities.findings.judged import HostScan, JudgedHost, JudgedPackage
+from garrison.vulnerabilities.findings.judged import HostScan, JudgedHost, JudgedPackage, PackageFlaw
 from garrison.vulnerabilities.findings.messages import AlertCursor, FindingEvents
 
 MAX_BATCH = 1000
 """Hosts or events of one step. Halved, the cursor is written twice as often. Doubled, questions wait longer, and a
 master that dies repeats more alerts."""
 MAX_HOST_ALERTS = 500
-"""New, and solved, findings of one host and change. Halved, a monthly update is not reported in full. Doubled, one
-message of an agent can raise twice as many alerts."""
+"""New or worse, and solved, findings of one host and change, the worst first. The last alert counts the others in
+`omitted`, and the node logs and counts them."""
 MAX_FIRST_ALERTS = 20
-"""Alerts for the findings that a host had before anybody looked. Halved, an exploited one may raise none. Doubled, the
-first feed of a large fleet buries other alerts."""
+"""Alerts for the findings that a host had before anybody looked, the worst first. The last alert counts the others in
+`omitted`."""
 
 
-def _only_in(host: JudgedHost | None, other: JudgedHost | None) -> list[tuple[JudgedPackage, str]]:
-    """Return the findings that `other` lacks, the worst first. An update that keeps a CVE keeps its finding."""
+class _Change(NamedTuple):
+    """One CVE of one source package, with its installed binary packages. `reason` is empty unless it got worse."""
+
+    cve: str
+    packages: list[JudgedPackage]
+    reason: str
+
+    @property
+    def package(self) -> JudgedPackage:
+        """The package that the alert names."""
+        return min(self.packages, key=lambda each: (each.name != each.source, each.name, each.version))
+
+
+def _escalation(flaw: PackageFlaw, former: Sequence[PackageFlaw]) -> str:
+    if flaw.details.kev and not any(each.details.kev for each in former):
+        return "exploited"
+    return (
+        "critical"
+        if flaw.severity == "Critical" and all(each.severity != "Critical" for each in former)
+        else ""
+    )
+
+
+def _changes(
+    host: JudgedHost | None, other: JudgedHost | None, is_wanted: Callable[[JudgedPackage, str], bool]
+) -> list[_Change]:
+    """Return the findings that `other` lacks or has in a milder form, the worst first.
+
+    An update that keeps a CVE keeps its finding, and so does another binary package of the same source.
+    """
     others = other.packages if other else ()
     unchanged = {each.digest for each in others}
     changed = [each for each in (host.packages if host else ()) if each.digest not in unchanged]
-    lineages = defaultdict(list)
-    for each in others if changed else ():
-        lineages[each.lineage].append(each.flaws)
-    found = [(each, cve) for each in changed for cve in set(each.flaws).difference(*lineages[each.lineage])]
-    return sorted(found, key=lambda pair: pair[0].flaws[pair[1]].risk, reverse=True)
+    relatives = defaultdict(list)
+    for package in others if changed else ():
+        for name in package.lineages:
+            relatives[name].append(package.flaws)
+    changes: dict[tuple[str, str], _Change] = {}
+    for package in changed:
+        related = [flaws for name in package.lineages for flaws in relatives[name]]
+        for cve, flaw in package.flaws.items():
+            former = [flaws[cve] for flaws in related if cve in flaws]
+            reason = _escalation(flaw, former) if former else ""
+            if (reason or not former) and is_wanted(package, cve):
+                changes.setdefault((package.lineages[0], cve), _Change(cve, [], reason)).packages.append(
+                    package
+                )
+    return sorted(changes.values(), key=lambda change: change.package.flaws[change.cve].risk, reverse=True)
+
+
+def _alerts(
+    dossier: HostDossier, changes: Sequence[_Change], status: Literal["Active", "Solved"], total: int
+) -> list[str]:
+    """Return the events of the first changes of `total` ones."""
+    return [
+        alert_event(
+            dossier.finding(change.package, change.cve),
+            status,
+            binaries=sorted({each.name for each in change.packages}),
+            escalation=change.reason,
+            omitted=total - len(changes) if change is changes[-1] else 0,
+        )
+        for change in changes
+    ]
 
 
 class FindingComparison:
-    """Compares the hosts between the two positions of a cursor. `before` is None for the first feed."""
+    """Compares the hosts between the two positions of a cursor. `before` is None for the first feed.
+
+    During a synchronization, a host counts with the rows that it had before.
+    """
 
     def __init__(
         self, before: HostScan | None, after: HostScan, book: DecisionBook, cursor: AlertCursor
@@ -48,42 +108,65 @@ class FindingComparison:
         self._after = after
         self._book = book
         self._done, self._target, self._last_agent = cursor.done, cursor.target, cursor.last_agent
+        self._omitted: dict[str, int] = defaultdict(int)
 
     def step(self) -> FindingEvents:
         """Return the events of the next hosts."""
-        since = self._done.moment if self._done.feed == self._target.feed else 0
-        changed = self._after.hosts.changed_tables((OSINFO, PACKAGES), since)
-        agents = sorted({each.agent for each in changed if each.agent > self._last_agent})
-        updated = {each.agent for each in changed if each.changed > self._done.moment}
+        hosts, done, target = self._after.hosts, self._done, self._target
+        is_same_feed = done.feed == target.feed
+        changed = hosts.changed_tables(JUDGED_TABLES, done.moment if is_same_feed else 0)
+        synchronized = hosts.synchronized(done.moment)
+        agents = sorted(
+            agent for agent in synchronized.union(each.agent for each in changed) if agent > self._last_agent
+        )
+        updated = {each.agent for each in changed if each.changed > done.moment}
         events: list[tuple[str, str]] = []
-        for count, agent in enumerate(agents, 1):
-            events += [(agent_text(agent), text) for text in self._events(agent, agent in updated)]
+        count = 0
+        for agent in agents:
+            start, end = done.moment, target.moment
+            if agent in synchronized:
+                start, end = hosts.settled(agent, start), hosts.settled(agent, end)
+                if start == end and is_same_feed:
+                    continue
+            is_updated = start != end if agent in synchronized else agent in updated
+            events += [(agent_text(agent), text) for text in self._events(agent, start, end, is_updated)]
+            count += 1
             if max(count, len(events)) >= MAX_BATCH:
-                return FindingEvents(events, AlertCursor(self._done, self._target, agent), count)
-        return FindingEvents(events, AlertCursor(self._target), len(agents))
+                return FindingEvents(events, AlertCursor(done, target, agent), count, self._omitted)
+        return FindingEvents(events, AlertCursor(target), count, self._omitted)
 
-    def _events(self, agent: int, is_updated: bool) -> Iterator[str]:
-        if self._before and not is_updated:
-            old, new = self._after.difference(self._before, agent, self._target.moment)
-        else:
-            old = self._before.host(agent, self._done.moment) if self._before else None
-            new = self._after.host(agent, self._target.moment)
+    def _events(self, agent: int, start: int, end: int, is_updated: bool) -> list[str]:
+        before, after = self._before, self._after
+        if before and not is_updated and not after.differs(before, agent, end):
+            return []
+        old, new = before.host(agent, start) if before else None, after.host(agent, end)
         if new is None:
-            return
-        if added := [pair for pair in _only_in(new, old) if not self._book.of_finding(agent, *pair)]:
-            dossier = HostDossier(self._after, self._book, agent, self._target.moment)
-            was_judged = old and self._before and self._before.judge.feed.covers(old.platform.release)
-            first = 0
-            for pair in added[: MAX_HOST_ALERTS if was_judged else MAX_FIRST_ALERTS]:
-                since, is_first_scan = dossier.since(*pair)
-                is_first = is_first_scan and since > self._done.moment
-                first += is_first
-                if not is_first or first <= MAX_FIRST_ALERTS:
-                    yield alert_event(dossier.finding(*pair), "Active")
-        if self._before and (solved := _only_in(old, new)):
-            unjudged = {each.name for each in new.packages if each.obstacle}  # no verdict is not a fix
-            dossier = HostDossier(self._before, self._book, agent, self._done.moment)
-            for pair in islice(
-                (pair for pair in solved if unjudged.isdisjoint(("", pair[0].name))), MAX_HOST_ALERTS
-            ):
-                yield alert_event(dossier.finding(*pair), "Solved")
+            return []
+        events = []
+        if added := _changes(new, old, lambda package, cve: not self._book.of_finding(agent, package, cve)):
+            dossier = HostDossier(after, self._book, agent, end)
+            was_judged = bool(old and before and before.judge.feed.covers(old.platform.release))
+            chosen = self._without_backlog(dossier, added, start) if was_judged else added[:MAX_FIRST_ALERTS]
+            events += _alerts(dossier, self._capped(agent, chosen), "Active", len(added))
+        unjudged = {each.name for each in new.packages if each.obstacle}  # no verdict is not a fix
+        gone = _changes(old, new, lambda package, _: unjudged.isdisjoint(("", package.name)))
+        if before and (solved := [change for change in gone if not change.reason]):
+            dossier = HostDossier(before, self._book, agent, start)
+            events += _alerts(dossier, self._capped(agent, solved), "Solved", len(solved))
+        return events
+
+    def _without_backlog(self, dossier: HostDossier, changes: list[_Change], start: int) -> list[_Change]:
+        """Return the changes with at most MAX_FIRST_ALERTS of those that the host's first scan brought."""
+        chosen, first = [], 0
+        for change in changes:
+            since, is_first_scan = dossier.since(change.package, change.cve)
+            is_first = is_first_scan and since > start
+            first += is_first
+            if not is_first or first <= MAX_FIRST_ALERTS:
+                chosen.append(change)
+        return chosen
+
+    def _capped(self, agent: int, changes: list[_Change]) -> list[_Change]:
+        if len(changes) > MAX_HOST_ALERTS:
+            self._omitted[agent_text(agent)] += len(changes) - MAX_HOST_ALERTS
+        return changes[:MAX_HOST_ALERTS]

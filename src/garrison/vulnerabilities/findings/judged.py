@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from bisect import bisect_right
 from collections import Counter
-from collections.abc import KeysView, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import accumulate, filterfalse
@@ -98,9 +98,12 @@ class JudgedPackage:
     obstacle: str = ""
 
     @property
-    def lineage(self) -> str:
-        """The name that stays equal through updates. Each kernel image has a name of its own."""
-        return "" if self.is_system else self.name
+    def lineages(self) -> tuple[str, ...]:
+        """The names that stay equal through updates, the source first. Each kernel image has names of its own.
+
+        The binary's name counts too, because a newer feed may learn the source of an rpm.
+        """
+        return ("",) if self.is_system else (self.source or self.name, f"={self.name}")
 
     @cached_property
     def counts(self) -> Counter[str]:
@@ -111,7 +114,8 @@ class JudgedPackage:
     def digest(self) -> bytes:
         """Equal for packages with equal findings. It leaves out EPSS, which changes daily."""
         flaws = [
-            (cve, each.severity, each.details.cvss, each.statement.fixed) for cve, each in self.flaws.items()
+            (cve, each.severity, each.details.cvss, each.statement.fixed, bool(each.details.kev))
+            for cve, each in self.flaws.items()
         ]
         return hashlib.sha256(encode([self.name, self.version, self.architecture, flaws])).digest()[:12]
 
@@ -160,8 +164,10 @@ def _identity(platform: HostPlatform, cells: Cells) -> tuple[object, ...]:
     return platform.release, *map(cells.get, ("name", "version", "source", "vendor", "architecture"))
 
 
-def _cves(package: JudgedPackage | None) -> KeysView[str]:
-    return (package.flaws if package else {}).keys()
+def _alerted(package: JudgedPackage | None) -> set[tuple[str, bool, bool]]:
+    """Return the facts about a package's flaws whose change raises an alert."""
+    flaws = package.flaws if package else {}
+    return {(cve, flaw.severity == "Critical", bool(flaw.details.kev)) for cve, flaw in flaws.items()}
 
 
 class FleetJudge:
@@ -239,27 +245,29 @@ class HostScan:
             platform, self._packages(platform, set(self.hosts.content_ids(PACKAGES, agent, as_of)))
         )
 
-    def difference(
-        self, former: HostScan, agent: int, as_of: int
-    ) -> tuple[JudgedHost | None, JudgedHost | None]:
-        """Return a host by the former feed and by this one. Packages with equal CVEs in both may be left out.
+    def differs(self, former: HostScan, agent: int, as_of: int) -> bool:
+        """Return False when the former feed and this one give a host the same alerts. This is faster than `host`.
 
         `former` must have the same reader, and must be the same object in all calls.
         """
         if (system := self.os_row(agent, as_of)) is None:
-            return None, None
+            return False
         platform, scans = platform_of(system), (former, self)
         if windows_package(system) or not all(each.judge.feed.covers(platform.release) for each in scans):
-            return former.host(agent, as_of), self.host(agent, as_of)
+            return True
         equal = self._equal.setdefault(platform.release, set())
         ids = set(filterfalse(equal.__contains__, self.hosts.content_ids(PACKAGES, agent, as_of)))
         former._rows = self._rows
-        old, new = (JudgedHost(platform, each._packages(platform, ids)) for each in scans)
+        for scan in scans:
+            scan._packages(platform, ids)
         (old_seen, old_flawed), (new_seen, new_flawed) = (each._releases[platform.release] for each in scans)
-        for content in ids & old_seen & new_seen:
-            if _cves(old_flawed.get(content)) == _cves(new_flawed.get(content)):
-                equal.add(content)
-        return old, new
+        same = {
+            content
+            for content in ids
+            if _alerted(old_flawed.get(content)) == _alerted(new_flawed.get(content))
+        }
+        equal |= same & old_seen & new_seen
+        return same != ids
 
     def _packages(self, platform: HostPlatform, ids: set[int]) -> tuple[JudgedPackage, ...]:
         seen, flawed = self._releases.setdefault(platform.release, (set(), {}))

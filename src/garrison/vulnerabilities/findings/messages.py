@@ -25,11 +25,15 @@ class AlertCursor(Struct, frozen=True):
 
 
 class FindingEvents(Struct, frozen=True):
-    """Events as pairs of agent and JSON text, the cursor after them, and the number of compared hosts."""
+    """Events as pairs of agent and JSON text, the cursor after them, and the number of compared hosts.
+
+    `omitted` has the number of alerts beyond MAX_HOST_ALERTS by agent.
+    """
 
     events: list[tuple[str, str]]
     cursor: AlertCursor
     hosts: int = 0
+    omitted: dict[str, int] = {}
 
 
 class FindingContext(Struct, frozen=True):

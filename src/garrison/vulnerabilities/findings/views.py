@@ -22,6 +22,9 @@ from garrison.vulnerabilities.reports import ReportPage
 
 T = TypeVar("T")
 
+MAX_OBSTACLES = 20
+"""Sentences in `not_judged` of a host. The last one then counts the others."""
+
 _COUNTERS = ("untriaged", "fixable", "low", "medium", "findings", "high", "critical", "exploited")
 _WIDTH = 40
 
@@ -124,12 +127,23 @@ class FleetViews:
                 **unpacked(counts[agent]),
                 agent=agent_text(agent),
                 release=self._index.hosts[agent].platform.release,
-                not_judged=sorted({each.obstacle for each in self._index.hosts[agent].packages} - {""})[:20],
+                not_judged=self._obstacles(agent),
                 inventory_changed=time_of(self._index.changed[agent]),
             )
             for agent in self._page(sorted(counts, key=counts.__getitem__, reverse=True))
         ]
         return ReportPage(items, len(counts), self._built)
+
+    def _obstacles(self, agent: int) -> list[str]:
+        sentences = sorted({each.obstacle for each in self._index.hosts[agent].packages} - {""})
+        hosts, as_of = self._scan.hosts, self._index.as_of
+        if hosts.settled(agent, moment := min(hosts.moment, as_of or hosts.moment)) != moment:
+            sentences.insert(0, "The host has not sent all of its packages yet.")
+        if len(sentences) > MAX_OBSTACLES:
+            sentences[MAX_OBSTACLES - 1 :] = [
+                f"{len(sentences) - MAX_OBSTACLES + 1} more packages cannot be judged."
+            ]
+        return sentences
 
     def summary(self) -> reports.FleetExposure:
         """Return the numbers of findings and hosts."""
