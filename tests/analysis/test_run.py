@@ -179,3 +179,10 @@ def test_json_that_cannot_be_read_is_counted_and_named() -> None:
     modules = lab.analyzer.state.modules
     assert (modules.refused, lab.analyzer.state.forgotten()["undecoded"]) == (1, 1)
     assert modules.refusal == "(agent001) any->x: invalid JSON: expected a value"
+
+
+@pytest.mark.parametrize(("members", "expected"), [(256, 100), (257, 101)])
+def test_an_event_with_too_many_fields_is_marked_and_counted(members: int, expected: int) -> None:
+    lab = Lab(child(101, '<field name="dropped_fields">true</field>'))
+    assert lab.id("{" + ",".join(f'"f{number}":1' for number in range(members)) + "}") == expected
+    assert lab.analyzer.state.forgotten()["fields"] == expected - 100

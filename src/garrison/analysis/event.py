@@ -120,6 +120,8 @@ class Event:
     """The answer to `if_fts` if the event itself knows it (rootcheck); None leaves it to the decoder's `fts`."""
     replaced: int = 0
     """The number of unreadable characters that were replaced. Outputs show it in a field."""
+    lacks_fields: bool = False
+    """True if the log has more fields than an event may have."""
     refusal: str | None = None
     """The reason why the matching decoder could not read the log; None without an error."""
 
@@ -168,6 +170,7 @@ class Event:
         self.forwarded = forwarded
         self.is_first_seen = is_first_seen
         self.replaced = 0
+        self.lacks_fields = False
         self.refusal = None
 
     def sender(self) -> bytes:
@@ -202,7 +205,7 @@ class Event:
             forwarded=self.forwarded,
             is_first_seen=self.is_first_seen,
         )
-        copy.replaced, copy.refusal = self.replaced, self.refusal
+        copy.replaced, copy.lacks_fields, copy.refusal = self.replaced, self.lacks_fields, self.refusal
         return copy
 
 

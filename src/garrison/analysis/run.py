@@ -16,7 +16,7 @@ from typing import Final
 
 from garrison.analysis.decoders.cjson import replace_nuls
 from garrison.analysis.decoders.decode import Decoding
-from garrison.analysis.decoders.fields import add_dynamic
+from garrison.analysis.decoders.fields import add_note
 from garrison.analysis.decoders.header_forms import read_header
 from garrison.analysis.decoders.plugins import ENVELOPE
 from garrison.analysis.decoders.predecode import cut_header, program_key
@@ -38,6 +38,9 @@ ARCHIVED_ONLY: Final = frozenset("3")
 
 REPLACED: Final = b"replaced_characters"
 """This field is added to events in which unreadable characters were replaced; its value is their number."""
+
+DROPPED_FIELDS: Final = b"dropped_fields"
+"""This field is added to events that have more fields than the decoders keep."""
 
 _SIGNS: Final = (b"+", b"-")
 
@@ -127,7 +130,10 @@ class Analyzer:
             ) and not _has_correct_header(event, node):
                 node, hits = self._repair_header(event, node, hits, decoding)
         if event.replaced:
-            add_dynamic(event, REPLACED, b"%d" % event.replaced)
+            add_note(event, REPLACED, b"%d" % event.replaced)
+        if event.lacks_fields:
+            add_note(event, DROPPED_FIELDS, b"true")
+            self.state.lacking_fields += decoding is self._decoding
         if event.refusal is not None and decoding is self._decoding:
             self.state.modules.refuse(event, event.refusal)
         return Decoded(arrival, event, node, hits)

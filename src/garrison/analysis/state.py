@@ -45,10 +45,14 @@ class State:
     unfinished: int = 0
     """Events whose patterns were not fully searched, because they took too long."""
 
+    lacking_fields: int = 0
+    """Events with more fields than the decoders keep."""
+
     def forgotten(self) -> Mapping[str, int]:
         """Return how many entries of each kind were dropped to bound memory and time."""
         return {
             **self.table.forgotten,
+            "fields": self.lacking_fields,
             "unfinished": self.unfinished,
             "modules": self.modules.forgotten,
             "undecoded": self.modules.refused,

@@ -20,7 +20,7 @@ from msgspec import Meta
 from garrison.analysis.decoders.tree import INTERNAL_NAMES
 from garrison.analysis.event import STATIC_FIELDS
 from garrison.analysis.program import Program, Rule, rule_paths
-from garrison.analysis.run import REPLACED
+from garrison.analysis.run import DROPPED_FIELDS, REPLACED
 from garrison.ground.log import printable
 from garrison.rehearsal.period import JobValue
 
@@ -90,7 +90,7 @@ def _missing_field(rule: Rule, given: _Fields) -> str:
     for subject in (condition.subject for condition in rule.conditions):
         if subject is not None and (isinstance(subject, bytes) or subject in (*STATIC_FIELDS, "user")):
             names = ("srcuser", "dstuser") if subject == "user" else (subject,)
-            if subject != REPLACED and given.isdisjoint(names):
+            if subject not in (REPLACED, DROPPED_FIELDS) and given.isdisjoint(names):
                 return printable(subject)
     return ""
 

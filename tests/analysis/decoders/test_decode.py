@@ -395,7 +395,7 @@ def test_at_most_256_dynamic_fields_then_decoding_ends() -> None:
         + kid("c", r"<regex>(\w)$</regex><order>srcip</order>")
     )
     event = decode(decoders, " ".join("a" * 128))
-    assert len(event.dynamic) == 256
+    assert event.dynamic[256:] == [(b"dropped_fields", b"true")]
     assert event.static == {}
 
 

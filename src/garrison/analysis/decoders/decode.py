@@ -262,6 +262,7 @@ class DecodeAttempt:
                 PLUGINS[node.plugin](self._event, self._plugin_input(owner), owner)
             elif node.regex is not None:
                 if len(self._event.dynamic) >= MAX_DYNAMIC_FIELDS:
+                    self._event.lacks_fields = True
                     return
                 start = 0
                 if node.regex_offset is not None:

@@ -7,7 +7,7 @@ from typing import Final
 from garrison.analysis.event import Event
 
 MAX_DYNAMIC_FIELDS: Final = 256
-"""Fields of one event. Halved: large JSON logs lose fields; doubled: alerts and memory grow."""
+"""Fields of one event, the default of 4.x. An event that has more gets the field `dropped_fields`."""
 MAX_NAMES: Final = 8_192
 """Cached names. Halved: mixed sources empty the cache more often; doubled: twice the memory."""
 MAX_REMEMBERED_NAME: Final = 128
@@ -26,6 +26,8 @@ def add_dynamic(event: Event, name: bytes, value: bytes) -> None:
         by_name = event.by_name
         if lowered not in by_name:
             by_name[lowered] = value
+    else:
+        event.lacks_fields = True
 
 
 def add_named(event: Event, name: str, value: str) -> None:
@@ -42,6 +44,14 @@ def add_field(event: Event, name: Name, value: bytes) -> None:
         by_name = event.by_name
         if lowered not in by_name:
             by_name[lowered] = value
+    else:
+        event.lacks_fields = True
+
+
+def add_note(event: Event, name: bytes, value: bytes) -> None:
+    """Append a field of the analysis itself, which always has room. `name` is in lower case."""
+    event.dynamic.append((name, value))
+    event.by_name.setdefault(name, value)
 
 
 def add_members(event: Event, prefix: str, members: dict[str, str]) -> None:
@@ -49,6 +59,7 @@ def add_members(event: Event, prefix: str, members: dict[str, str]) -> None:
     known, dynamic, by_name = FIELD_NAMES.at(prefix), event.dynamic, event.by_name
     for name, text in members.items():
         if len(dynamic) >= MAX_DYNAMIC_FIELDS:
+            event.lacks_fields = True
             return
         raw, lowered = known.get(name) or FIELD_NAMES.add(known, prefix, name)
         value = text.encode()
