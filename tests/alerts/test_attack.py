@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from garrison.alerts.attack import Technique, parse_table
+from garrison.alerts.attack_load import attack_table
 from garrison.analysis.event import MitreMark
 
 TEXT = """\
@@ -38,16 +39,16 @@ def test_other_lines_are_faults(line: str) -> None:
         (
             (b"T11", b"T99", b"T10"),
             {
-                "id": ["T11", "T99", "T10"],
+                "id": ["T11", "T10", "T99"],
                 "tactic": ["Persistence", "Initial Access"],
                 "technique": ["External Remote Services", "Valid Accounts"],
             },
         ),
-        ((b"T99",), None),
+        ((b"T99",), {"id": ["T99"], "tactic": [], "technique": []}),
         ((), None),
     ],
 )
-def test_ids_are_all_shown_when_one_is_known(ids: tuple[bytes, ...], shown: object) -> None:
+def test_all_ids_are_shown_with_the_unknown_ones_last(ids: tuple[bytes, ...], shown: object) -> None:
     assert TABLE.shown(MitreMark(ids=ids)) == shown
 
 
@@ -63,11 +64,14 @@ def test_ids_are_all_shown_when_one_is_known(ids: tuple[bytes, ...], shown: obje
                 "technique": ["Valid Accounts", "External Remote Services"],
             },
         ),
-        (((b"TA1", b"T11"),), None),
-        (((b"TA9", b"T10"), (b"TA1", b"T99")), None),
+        (
+            ((b"TA1", b"T11"),),
+            {"id": ["T11"], "tactic": ["Persistence"], "technique": ["External Remote Services"]},
+        ),
+        (((b"TA1", b"T99"),), {"id": ["T99"], "tactic": [], "technique": []}),
     ],
 )
-def test_pairs_are_shown_whose_tactic_belongs_to_the_technique(
+def test_a_pair_keeps_its_technique_and_a_tactic_that_belongs_to_it(
     pairs: tuple[tuple[bytes, bytes], ...], shown: object
 ) -> None:
     assert TABLE.shown(MitreMark(pairs=pairs)) == shown
@@ -76,3 +80,11 @@ def test_pairs_are_shown_whose_tactic_belongs_to_the_technique(
 def test_unknown_ids_are_named() -> None:
     mark = MitreMark(ids=(b"T10", b"T\xff"), pairs=((b"TA9", b"T11"),))
     assert TABLE.unknown(mark) == ("T\udcff", "TA9")
+
+
+def test_the_shipped_table_follows_chains_of_revoked_ids_to_a_present_one() -> None:
+    table = attack_table()
+    present = {"id": ["T1685"], "tactic": ["Defense Impairment"], "technique": ["Disable or Modify Tools"]}
+    assert table.shown(MitreMark(ids=(b"T1685",))) == present
+    assert table.shown(MitreMark(ids=(b"T1089",))) == present | {"id": ["T1089"], "current_id": ["T1685"]}
+    assert not any(table.techniques[table.current_id(technique)].successor for technique in table.techniques)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from garrison.alerts.attack_load import TABLE
+from garrison.alerts.attack_load import attack_table
 from garrison.api.mitre.catalog_load import CATALOG, attack_catalog
 from garrison.api.mitre.views import FIELDS
 from tests.api.test_nodes import on_node
@@ -29,10 +29,12 @@ def test_a_technique_leads_to_its_tactic_parent_and_software(tmp_path: Path) -> 
     on_node(tmp_path, work)
 
 
-def test_the_catalog_has_declared_fields_its_terms_and_the_version_of_alerts() -> None:
+def test_the_catalog_has_declared_fields_its_terms_and_only_techniques_that_alerts_know() -> None:
     for name, items in attack_catalog().items():
         assert {field for item in items for field in item} <= set(FIELDS[name].split())
-    assert f"Enterprise {attack_catalog()['metadata'][1]['value']}:" in TABLE.read_text("utf-8")
+    assert {item["external_id"] for item in attack_catalog()["techniques"] if item["tactics"]} <= set(
+        attack_table().techniques
+    )
     assert "with the permission of The MITRE Corporation" in CATALOG.with_name("LICENSE.txt").read_text(
         "utf-8"
     )

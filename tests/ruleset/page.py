@@ -27,7 +27,7 @@ Garrison contains its own decoders and rules (`garrison/ruleset`). They cover Li
 * **One attack, few alerts**: a rule with a value under "throttled by" alerts once an hour for that value. It alerts again when the level rises, and after 1,000 and 10,000 events. These alerts show the count in `data.throttle.count`. A brute force raises one alert of level 10, after the level 5 alert for its first guess ([reasons](decisions/031-rules-for-current-software.md)).
 * **Common fields**: the source address is `srcip` for every product. `dstuser` is the account that is used or changed, and `srcuser` is the acting user. sshd keeps an unknown user in `srcuser`. The product's own field names stay too.
 * **Rules without a row below** raise no alert. They collect the messages of one program.
-* **ATT&CK**: alerts show the names of techniques and tactics. `scripts/attack-table` updates the table of names.
+* **ATT&CK**: alerts show the names of techniques and tactics of version 19. `rule.mitre.id` keeps every id of the rule, also an unknown one. A revoked id gets the names of its last successor, and `rule.mitre.current_id` has that successor. `scripts/attack-table` updates the table of names.
 * **Compliance groups** (`pci_dss_...`, `nist_800_53_...`) are not in the tables. Alerts contain them.
 
 `python -m tests.ruleset.page` creates this page from the rules and their test cases.

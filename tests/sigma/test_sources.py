@@ -11,6 +11,7 @@ from garrison.analysis.compile import compile_program
 from garrison.analysis.source import Source
 from garrison.sigma.convert import SourceOptions
 from tests.sigma.lab import SigmaLab, converted, rule, set_file, windows
+from tests.support.reference import reference_path
 
 HEAD = "Dec 10 06:55:46 gate "
 AUDIT = "msg=audit(1795600000.123:45):"
@@ -36,6 +37,8 @@ CASES: dict[str, tuple[str, str, object]] = {
         HEAD + 'sysmon: <Event><System><EventID>1</EventID></System><EventData><Data Name="CommandLine">a &amp;&amp; b</Data></EventData></Event>'),
     "audit-process": (PROCESS("linux"), "{Image: /usr/bin/dash, CommandLine: sh -c a b 20, CurrentDirectory: /tmp, User: root}",
         f'node=n {CALL} node=n type=EXECVE {AUDIT} argc=4 a0="sh" a1="-c" a2_len=6 a2[0]=6120 node=n type=EXECVE {AUDIT}  a2[1]=62 a3="20" node=n type=CWD {AUDIT} cwd="/tmp"'),
+    "audit-link": (PROCESS("linux"), "{Image|endswith|all: [/dash, /opt/sh]}",
+        f'{CALL} type=EXECVE {AUDIT} argc=1 a0="./sh" type=CWD {AUDIT} cwd="/opt" type=PATH {AUDIT} item=0 name="./sh" type=PATH {AUDIT} item=1 name="/lib/ld.so"'),
     "audit-alone": (PROCESS("linux"), "{Image|endswith: /id}", f'type=EXECVE {AUDIT} argc=1 a0="id"'),
     "audit-file": ("product: linux, category: file_event", "{TargetFilename: /etc/x}", f'{CALL} type=CWD {AUDIT} cwd="/tmp" type=PATH {AUDIT} name="../etc/x" nametype=CREATE'),
     "audit-path": (SERVICE("linux", "auditd"), "{type: PATH, name: /b}", f'{CALL} type=PATH {AUDIT} name="/a" type=PATH {AUDIT} name="/b"'),
@@ -142,3 +145,9 @@ def test_the_address_of_a_syslog_line_has_its_usual_names(name: str) -> None:
 def test_rules_for_an_unknown_decoder_get_a_warning(name: str, warnings: int) -> None:
     rules = set_file(converted(rule("{a: b}"), options=SourceOptions(decoder=name)))
     assert len(compile_program(Source(rules=(rules,))).warnings) == warnings
+
+
+def test_a_rule_matches_the_name_of_the_link_that_started_a_program() -> None:
+    case = reference_path("cases/sites/11-linked-programs")
+    lab = SigmaLab((case / "rule.yml").read_text("utf-8"))
+    assert lab.titles((case / "audit.log").read_text("utf-8").rstrip("\n")) == ["Test of vim"]

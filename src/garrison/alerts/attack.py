@@ -1,7 +1,8 @@
 """The names of ATT&CK tactics and techniques for the ids in rules. Pure.
 
     TA0006<tab>Credential Access
-    T1110<tab>Brute Force<tab>TA0006        last column: ids of its tactics, separated by spaces
+    T1110<tab>Brute Force<tab>TA0006        the ids of its tactics, separated by spaces
+    T1089<tab>Disabling Security Tools<tab>TA0005<tab>T1562.001        revoked, with its successor
 
 `{"id": ["T1110"], "tactic": ["Credential Access"], "technique": ["Brute Force"]}` is the object in an alert.
 Source: spec/analysis-3-outputs.md 2; spec/analysis.md 14.
@@ -20,6 +21,8 @@ class Technique:
 
     name: str
     tactics: tuple[str, ...]
+    successor: str = ""
+    """The id that replaced a revoked technique. It may be revoked too."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,39 +33,49 @@ class AttackTable:
     techniques: dict[str, Technique]
 
     def shown(self, mark: MitreMark) -> dict[str, list[str]] | None:
-        """Return the object `mitre` of an alert; None when the table has no id of the mark.
+        """Return the object `mitre` of an alert; None for a mark without ids.
 
-        A mark of ids shows all of them, also unknown ones. A mark of pairs shows each technique once, if the tactic
-        belongs to it.
+        `id` has the rule's ids, the unknown ones last, so that each name in `technique` has the place of its id. A
+        revoked id shows the names of its last successor, and `current_id` then has the present id of each. In a mark
+        of pairs, a tactic counts if it belongs to its technique.
         """
-        return self._of_pairs(mark) if mark.pairs else self._of_ids(mark)
+        pairs = [(_text(tactic), _text(technique)) for tactic, technique in mark.pairs]
+        written = list(dict.fromkeys(technique for _, technique in pairs)) or list(map(_text, mark.ids))
+        if not written:
+            return None
+        ids = sorted(written, key=lambda technique: technique not in self.techniques)
+        current = [self.current_id(technique) for technique in ids]
+        known = [self.techniques[technique] for technique in current if technique in self.techniques]
+        tactics = [tactic for tactic, technique in pairs if tactic in self._tactics_of(technique)]
+        tactics = tactics or [tactic for technique in known for tactic in technique.tactics]
+        names = {
+            "id": ids,
+            "tactic": [self.tactics[tactic] for tactic in dict.fromkeys(tactics)],
+            "technique": [technique.name for technique in known],
+        }
+        return names if current == ids else names | {"current_id": current}
+
+    def current_id(self, technique: str) -> str:
+        """Return the end of the chain of successors; the id itself unless it is revoked."""
+        seen = set()
+        while technique not in seen and (known := self.techniques.get(technique)) and known.successor:
+            seen.add(technique)
+            technique = known.successor
+        return technique
+
+    def _tactics_of(self, technique: str) -> tuple[str, ...]:
+        known = self.techniques.get(self.current_id(technique))
+        return known.tactics if known else ()
 
     def unknown(self, mark: MitreMark) -> tuple[str, ...]:
         """Return the ids of the mark that are not in the table."""
         named = [*mark.ids, *(part for pair in mark.pairs for part in pair)]
-        ids = (part.decode("utf-8", "surrogateescape") for part in named)
+        ids = map(_text, named)
         return tuple(part for part in ids if part not in self.techniques and part not in self.tactics)
 
-    def _of_ids(self, mark: MitreMark) -> dict[str, list[str]] | None:
-        ids = [part.decode("utf-8", "surrogateescape") for part in mark.ids]
-        known = [self.techniques[part] for part in ids if part in self.techniques]
-        tactics = dict.fromkeys(self.tactics[tactic] for found in known for tactic in found.tactics)
-        if not tactics:
-            return None
-        return {"id": ids, "tactic": list(tactics), "technique": [found.name for found in known]}
 
-    def _of_pairs(self, mark: MitreMark) -> dict[str, list[str]] | None:
-        tactics: dict[str, None] = {}
-        techniques: dict[str, str] = {}
-        for pair in mark.pairs:
-            tactic, technique = (part.decode("utf-8", "surrogateescape") for part in pair)
-            found = self.techniques.get(technique)
-            if found is not None and tactic in found.tactics:
-                tactics[self.tactics[tactic]] = None
-                techniques[technique] = found.name
-        if not techniques:
-            return None
-        return {"id": list(techniques), "tactic": list(tactics), "technique": list(techniques.values())}
+def _text(identity: bytes) -> str:
+    return identity.decode("utf-8", "surrogateescape")
 
 
 def parse_table(text: str) -> AttackTable:
@@ -75,8 +88,12 @@ def parse_table(text: str) -> AttackTable:
         match line.split("\t"):
             case [tactic, name]:
                 tactics[tactic] = name
-            case [technique, name, listed] if all(part in tactics for part in listed.split()):
-                techniques[technique] = Technique(name=name, tactics=tuple(listed.split()))
+            case [technique, name, listed, *successor] if len(successor) < 2 and all(
+                part in tactics for part in listed.split()
+            ):
+                techniques[technique] = Technique(
+                    name=name, tactics=tuple(listed.split()), successor="".join(successor)
+                )
             case _:
                 raise ValueError(f"neither a tactic nor a technique: {line}")
     return AttackTable(tactics=tactics, techniques=techniques)

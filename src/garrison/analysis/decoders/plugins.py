@@ -1,4 +1,4 @@
-"""Decoders written in code: JSON, name=value, CEF, SonicWall, PF, Symantec Web Security, forwarded alerts. Pure.
+"""Decoders written in code: JSON, name=value, CEF, audit, SonicWall, PF, Symantec Web Security, forwarded alerts. Pure.
 
 Each function gets the event, the text after the decoder's offset (None: nothing to read) and the decoder with the
 options. Source: spec/analysis.md 7.
@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
 from garrison.analysis.decoders import cjson
+from garrison.analysis.decoders.audit_text import audit_arguments, audit_texts
 from garrison.analysis.decoders.device_formats import FieldPair, event_format_values, named_values
 from garrison.analysis.decoders.fields import FIELD_NAMES, Name, add_dynamic, add_field, raw_text
 from garrison.analysis.decoders.members import Members
@@ -178,6 +179,29 @@ def _add_pairs(event: Event, pairs: Iterable[FieldPair]) -> None:
             add_dynamic(event, name, value)
 
 
+_AUDIT_FIELDS = {
+    b"exe": b"audit.exe",
+    b"key": b"audit.key",
+    b"comm": b"audit.command",
+    b"cwd": b"audit.cwd",
+    b"name": b"file",
+}
+
+
+def decode_audit(event: Event, text: bytes | None, owner: DecoderNode) -> None:
+    """Add the texts of the Linux audit log that may be in hexadecimal digits, and the arguments of a new process."""
+    texts = audit_texts(text or b"")
+    for name, field in _AUDIT_FIELDS.items():
+        if name in texts:
+            add_dynamic(event, field, texts[name])
+    if b"exe" in texts:
+        event.static["data"] = texts[b"exe"]
+    if b"acct" in texts:
+        event.static["dstuser"] = texts[b"acct"]
+    if arguments := audit_arguments(text or b""):
+        add_dynamic(event, b"audit.arguments", b" ".join([b'%s="%s"' % pair for pair in arguments.items()]))
+
+
 _SONIC_HEAD = RegexPattern(rb"pri=(\d) c=(\d+) m=(\d+) ")
 _SONIC_ADDRESSES = RegexPattern(rb"src=(\d+.\d+.\d+.\d+):(\d+):\S+ dst=(\d+.\d+.\d+.\d+):(\d+):")
 _SONIC_WEB = RegexPattern(rb"result=(\d+) dstname=(\S+) arg=(\S+)$")
@@ -309,6 +333,7 @@ PLUGINS: dict[str, Plugin] = {
     "SymantecWS_Decoder": decode_symantec,
     "OSSECAlert_Decoder": decode_forwarded_alert,
     "KeyValue_Decoder": decode_named_values,
+    "Audit_Decoder": decode_audit,
     "CEF_Decoder": decode_event_format,
     ENVELOPE: decode_envelope,
 }

@@ -3,8 +3,7 @@
     type=SYSCALL msg=audit(1.0:7): ... exe="/usr/bin/id" type=EXECVE msg=audit(1.0:7): argc=2 a0="id" a1=612062
         ->  linux/auditd twice, and linux/process_creation with Image=/usr/bin/id, CommandLine=id a b
 
-Agents join the records of one event in the log format `audit`. The kernel writes a text in hexadecimal digits if it
-has a space, a quote or a byte outside ASCII, and cuts a long argument into `a1[0]`, `a1[1]` and so on.
+Agents join the records of one event in the log format `audit`. `Image` has two values for a program behind a link.
 Source: the Linux audit field dictionary.
 """
 
@@ -13,6 +12,7 @@ from __future__ import annotations
 import posixpath
 import re
 
+from garrison.analysis.decoders.audit_text import audit_arguments
 from garrison.analysis.event import Event
 from garrison.analysis.sigma.record import SEPARATOR, WHOLE_TEXT, RecordReader, SigmaRecord, field_key
 
@@ -44,9 +44,11 @@ def _read(event: Event) -> list[SigmaRecord]:
         b"parentprocessid": call.get(b"ppid", b""),
     }
     records = [SigmaRecord((_AUDITD,), values) for values in parts]
-    if arguments := _arguments(parts):
+    if arguments := list(audit_arguments(event.log).values()):
         # Without the record SYSCALL only the command's name is known. Rules expect a slash in front of it.
         image = process[b"image"] or posixpath.join(b"/", arguments[0])
+        if (started_as := _started_as(parts, folder)) and started_as != image:
+            image += SEPARATOR + started_as
         records.append(
             SigmaRecord(
                 (_PROCESS,), process | {b"image": image, b"commandline": b" ".join(arguments)}, _UNLOGGED
@@ -74,14 +76,18 @@ def _values_of(text: bytes) -> _Values:
     return {key: (b"" if is_execve and key else SEPARATOR).join(values) for key, values in found.items()}
 
 
-def _arguments(parts: list[_Values]) -> list[bytes]:
-    """Return the arguments of a new process. A long one continues in the next record."""
-    arguments: _Values = {}
+def _started_as(parts: list[_Values], folder: bytes) -> bytes:
+    """Return the path in the first PATH record, by which a program was started; it may be a link or a script."""
     for values in parts:
-        if values.get(b"type") == b"EXECVE":
-            for key in filter(_ARGUMENT.fullmatch, values):
-                arguments[key] = arguments.get(key, b"") + values[key]
-    return list(arguments.values())
+        if (
+            values.get(b"type") == b"PATH"
+            and values.get(b"item") == b"0"
+            and values.get(b"name", b"(null)") != b"(null)"
+        ):
+            path = posixpath.join(folder or b"/", values[b"name"])
+            # A path with `..` could begin or end like that of a program which a rule's filter trusts.
+            return b"/" + posixpath.basename(path) if b"/../" in path else posixpath.normpath(path)
+    return b""
 
 
 READER = RecordReader(_read, dict.fromkeys((_AUDITD, _PROCESS, _FILE)))

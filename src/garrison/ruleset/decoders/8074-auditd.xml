@@ -31,7 +31,7 @@
 
 <decoder name="our-auditd-fields">
   <parent>auditd</parent>
-  <regex type="pcre2">(?: acct|[ \x1d]ID)="([^"]*)"</regex>
+  <regex type="pcre2">[ \x1d]ID="([^"]*)"</regex>
   <order>dstuser</order>
 </decoder>
 
@@ -43,8 +43,7 @@
 
 <decoder name="our-auditd-fields">
   <parent>auditd</parent>
-  <regex type="pcre2"> exe="(([^"]*))"</regex>
-  <order>audit.exe, data</order>
+  <plugin_decoder>Audit_Decoder</plugin_decoder>
 </decoder>
 
 <decoder name="our-auditd-fields">
@@ -67,38 +66,8 @@
 
 <decoder name="our-auditd-fields">
   <parent>auditd</parent>
-  <regex type="pcre2"> key="([^"]*)"</regex>
-  <order>audit.key</order>
-</decoder>
-
-<decoder name="our-auditd-fields">
-  <parent>auditd</parent>
   <regex type="pcre2"> audit_enabled=(\d)</regex>
   <order>audit.enabled</order>
-</decoder>
-
-<decoder name="our-auditd-fields">
-  <parent>auditd</parent>
-  <regex type="pcre2"> comm="([^"]*)"</regex>
-  <order>audit.command</order>
-</decoder>
-
-<decoder name="our-auditd-fields">
-  <parent>auditd</parent>
-  <regex type="pcre2"> argc=\d+ (a0=\S+(?: a\d+=\S+)*)</regex>
-  <order>audit.arguments</order>
-</decoder>
-
-<decoder name="our-auditd-fields">
-  <parent>auditd</parent>
-  <regex type="pcre2"> cwd="([^"]*)"</regex>
-  <order>audit.cwd</order>
-</decoder>
-
-<decoder name="our-auditd-fields">
-  <parent>auditd</parent>
-  <regex type="pcre2"> name="([^"]*)"</regex>
-  <order>file</order>
 </decoder>
 
 <decoder name="our-auditd-fields">

@@ -1,0 +1,37 @@
+"""Texts in the records of the Linux audit log. Pure.
+
+The kernel writes a text in quotes, or in hexadecimal digits if it has a space, a quote or a byte outside ASCII. It cuts
+a long argument into `a1[0]`, `a1[1]` and so on, which may continue in further EXECVE records.
+Source: the Linux audit field dictionary.
+"""
+
+from __future__ import annotations
+
+import re
+
+_VALUE = rb'(?:"([^"]*+)"|((?:[0-9A-F]{2})++)(?![^\s\x1d\']))'
+_TEXT = re.compile(rb" (acct|comm|cwd|exe|key|name)=" + _VALUE)
+_EXECVE = re.compile(rb"(?:^|type=)EXECVE (.*?)(?= type=|$)", re.DOTALL)
+_ARGUMENT = re.compile(rb"(?<!\S)(a\d++)(?:\[\d++\])?=" + _VALUE)
+
+
+def _decoded(quoted: bytes, digits: bytes) -> bytes:
+    return bytes.fromhex(digits.decode()).replace(b"\0", b" ") if digits else quoted
+
+
+def audit_texts(log: bytes) -> dict[bytes, bytes]:
+    """Return the first value of `acct`, `comm`, `cwd`, `exe`, `key` and `name`, decoded."""
+    texts: dict[bytes, bytes] = {}
+    for name, quoted, digits in _TEXT.findall(log):
+        if name not in texts:
+            texts[name] = _decoded(quoted, digits)
+    return texts
+
+
+def audit_arguments(log: bytes) -> dict[bytes, bytes]:
+    """Return the arguments of a new process by their names, `a0` and so on, decoded and whole."""
+    pieces: dict[bytes, list[bytes]] = {}
+    for record in _EXECVE.findall(log) if b"EXECVE " in log else ():
+        for name, quoted, digits in _ARGUMENT.findall(record):
+            pieces.setdefault(name, []).append(_decoded(quoted, digits))
+    return {name: b"".join(parts) for name, parts in pieces.items()}
