@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
 from tests.ruleset.running import judge_all
+from tests.ruleset.test_samples import expanded, samples
 
 THREAT = 'date=2026-11-25 logid="0419016384" type="utm" severity="high" srcip=203.0.113.9 attack="Test" '
 REQUEST = '203.0.113.9 - - [25/Nov/2026:10:00:00 +0000] "GET /a/../../etc/passwd HTTP/1.1" %d 9 "-" "-"'
@@ -35,7 +37,26 @@ def windows_command(computer: str) -> str:
     return json.dumps({"Event": f"<Event><System>{system}</System><EventData>{data}</EventData></Event>"})
 
 
+def download(victim: str) -> str:
+    alert = {"signature": "Test", "severity": 2}
+    return json.dumps({"event_type": "alert", "src_ip": "203.0.113.9", "dest_ip": victim, "alert": alert})
+
+
+def disabled_rule(name: str) -> str:
+    record = {"eventSource": "events.amazonaws.com", "userIdentity": {"userName": "ana"}}
+    return json.dumps(record | {"eventName": "DisableRule", "requestParameters": {"name": name}})
+
+
+def site_request(site: str) -> str:
+    return json.dumps(
+        {"remote_addr": "203.0.113.9", "request_uri": "/a/../../etc/passwd", "status": 404, "http_host": site}
+    )
+
+
 PAIRS = {
+    "host that downloads": ("1", download("192.0.2.1"), download("192.0.2.2")),
+    "cloud resource": ("1", disabled_rule("test"), disabled_rule("audit")),
+    "web site": ("1", site_request("a.example"), site_request("b.example")),
     "outcome": ("1", THREAT + 'action="dropped"', THREAT + 'action="detected"'),
     "victim": ("1", THREAT + "dstip=192.0.2.1", THREAT + "dstip=192.0.2.2"),
     "answered attack": ("1", REQUEST % 404, REQUEST % 200),
@@ -69,3 +90,24 @@ def test_devices_without_a_host_name_do_not_hide_each_other() -> None:
 def test_words_in_a_request_do_not_turn_a_threat_into_a_login() -> None:
     log = b"CEF:0|Check Point|SmartDefense|1|IPS|Test|Very-High|src=203.0.113.9 request=/login_success"
     assert judge_all([(b"x", log)])[0].level == 10
+
+
+BLOCKED_PACKETS = {200652, 204061}
+"""These rules report packets that reached nobody. A sweep would raise an alert for each address of a network."""
+
+
+def test_every_throttle_lets_a_new_destination_or_computer_alert() -> None:
+    """Each sample runs twice, the second time against another victim."""
+    compared = 0
+    for param in samples():
+        sample = param.values[0]
+        messages, options = expanded(sample), (sample.get("every_s", 1.0), sample.get("queue", "1"))
+        first = judge_all(messages, *options)[-1]
+        victim = first.event.static.get("dstip") or first.event.by_name.get(b"win.system.computer")
+        if victim and first.is_alert and sample["rule"] not in BLOCKED_PACKETS:
+            other = victim[:-1] + (b"7" if victim.endswith(b"8") else b"8")
+            again = [(place, re.sub(re.escape(victim) + rb"\b", other, text)) for place, text in messages]
+            verdicts = judge_all(messages + again, *options)[len(messages) :]
+            assert any(verdict.is_alert and verdict.level >= first.level for verdict in verdicts), param.id
+            compared += 1
+    assert compared > 100

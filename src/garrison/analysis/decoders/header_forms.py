@@ -11,6 +11,7 @@
     2026-12-18T15:02:53Z info hostd[9] [Originator@6876] text         a level and no colon: files of vSphere
     Oct 03 2018 17:34:08 host prog: text                              a year after the day
     Oct 10 2026 12:34:56 host : %ASA-4-106023: text                   no program: Cisco ASA
+    May 01 2026 09:24:32Z host %FTD-6-113005: text                    a zone after such a time: Cisco FTD
     Dec 29 10:00:01 fe80::1 prog: text                                a host that is an IPv6 address
     <34>Dec 29 10:00:01 host prog: text                               a priority that no receiver removed
     2026-12-18 15:22:52,009 fail2ban.actions    [1452]: text          no host: Python's logging
@@ -115,7 +116,7 @@ _DEVICE = re.compile(
     + _ZONED
     + rb"|"
     + _MONTHLY
-    + rb")(?:\.\d++)?(?: (?:UTC|[A-Z]{1,3}T))?:? ++"
+    + rb")(?:\.\d++)?(?:Z|[+-]\d\d:?\d\d| (?:UTC|[A-Z]{1,3}T))?:? ++"
     # a second time; rsyslog takes its start for a program and adds a blank
     + rb"(?:(?:[\w.-]++ )?\d{4}-\d\d-\d\dT\d\d: ?[\d:.,Z+-]++ )?)?(?:(?P<host>"
     + _HOST

@@ -19,7 +19,7 @@
 
 <decoder name="pam">
   <program_name type="pcre2">^unix_chkpwd$</program_name>
-  <prematch type="pcre2">^password check failed </prematch>
+  <prematch type="pcre2">^(?:password check failed |check pass; user |could not obtain user info |inappropriate use of |user mismatch )</prematch>
 </decoder>
 
 <!-- Each field has its own pattern, because most fields are empty in most lines. -->
@@ -56,6 +56,20 @@
   <order>dstuser</order>
 </decoder>
 
+<decoder name="our-pam-user">
+  <parent>pam</parent>
+  <prematch type="pcre2">^(?:pam_unix\([^)]*\): )?(?:user [\["]|expired password for user |check pass; user \(|could not obtain user info |account \S+ has password changed |password not changed for )</prematch>
+  <regex type="pcre2">^(?:pam_unix\([^)]*\): )?(?|user \[(.*)\] has |user "(.*)" |(?:expired password for user|account|password not changed for) (\S+)|[^(]*\((.*)\))</regex>
+  <order>dstuser</order>
+</decoder>
+
+<decoder name="our-pam-helper">
+  <parent>pam</parent>
+  <prematch type="pcre2">^(?:inappropriate use of |user mismatch )</prematch>
+  <regex type="pcre2">(?:UID|source)=(\d+)</regex>
+  <order>uid</order>
+</decoder>
+
 <decoder name="our-pam-session">
   <parent>pam</parent>
   <prematch type="pcre2">session (?:opened|closed) for user </prematch>
@@ -79,8 +93,8 @@
 <decoder name="our-pam-account">
   <parent>pam</parent>
   <prematch type="pcre2">account (?:\S+ )?has (?:expired|password expired)|bad username \[|could not identify user</prematch>
-  <regex type="pcre2">account (\S+) has|bad username \[([^\]]*)\]|user \(?from getpwnam\((\S+)\)</regex>
-  <order>dstuser, dstuser, dstuser</order>
+  <regex type="pcre2">^(?:pam_\w+\([^)]*\): )?(?|account (\S+) has|bad username \[([^\]]*)\]|could not identify user \(?from getpwnam\(([^\s)]+)\))</regex>
+  <order>dstuser</order>
 </decoder>
 
 <decoder name="our-pam-locked">

@@ -179,12 +179,12 @@
 
 <!-- Cisco ASA and FTD:  %ASA-4-106023: Deny tcp src outside:203.0.113.9/4001 dst inside:192.0.2.1/22 ... -->
 <decoder name="cisco-firewall">
-  <prematch type="pcre2">^(?:[\w :.*+/\[\]-]{0,120}: ?|(?:[\dTZ:-]{20} [\w.-]+ )?[\w-]+ )?%(?:ASA|FTD|NGIPS)-(?:[a-z]*-)?\d-\d{6}</prematch>
+  <prematch type="pcre2">^(?:[\w :.*+/\[\]-]{0,120}: ?|(?:[\dTZ:-]{20} [\w.-]+ )?[\w-]+ |[A-Z][a-z]{2} [ \d]?\d \d{4} [\d:.Z+-]{8,24} (?:[\w.-]+ {1,2})?)?%(?:ASA|FTD|NGIPS)-(?:[a-z]*-)?\d-\d{6}</prematch>
 </decoder>
 
 <decoder name="cisco-firewall">
   <program_name type="pcre2">^</program_name>
-  <prematch type="pcre2">^(?:[\w :.*+/\[\]-]{0,120}: ?|(?:[\dTZ:-]{20} [\w.-]+ )?[\w-]+ )?%(?:ASA|FTD|NGIPS)-(?:[a-z]*-)?\d-\d{6}</prematch>
+  <prematch type="pcre2">^(?:[\w :.*+/\[\]-]{0,120}: ?|(?:[\dTZ:-]{20} [\w.-]+ )?[\w-]+ |[A-Z][a-z]{2} [ \d]?\d \d{4} [\d:.Z+-]{8,24} (?:[\w.-]+ {1,2})?)?%(?:ASA|FTD|NGIPS)-(?:[a-z]*-)?\d-\d{6}</prematch>
 </decoder>
 
 <decoder name="our-cisco-firewall-event">
@@ -246,6 +246,37 @@
   <parent>cisco-firewall</parent>
   <regex type="pcre2">^[^(]* src [^\s(]+\(\w+\\([^),]+)</regex>
   <order>srcuser</order>
+</decoder>
+
+<!-- AAA messages. The client chooses its user name, so the name ends at the last separator of its message. -->
+<decoder name="our-cisco-firewall-line">
+  <parent>cisco-firewall</parent>
+  <regex type="pcre2">^[^%]*%\S+-1130(?:0[458]|1[2-7]):.*?[:,] [Uu]ser = (?|(.*?) ?: user IP = \S+|(.*\S))\s*$</regex>
+  <order>dstuser</order>
+</decoder>
+
+<decoder name="our-cisco-firewall-line">
+  <parent>cisco-firewall</parent>
+  <regex type="pcre2">^[^%]*%\S+-(?:11300[67]|113021|10903[134]|77200[346]):.*?(?:\b[Uu]ser|login for) (\S*[^\s,.])</regex>
+  <order>dstuser</order>
+</decoder>
+
+<decoder name="our-cisco-firewall-line">
+  <parent>cisco-firewall</parent>
+  <regex type="pcre2">^[^%]*%\S+-(?:751011:.*? Username:|716039:.*?\buser = )([^\s,]+)</regex>
+  <order>dstuser</order>
+</decoder>
+
+<decoder name="our-cisco-firewall-line">
+  <parent>cisco-firewall</parent>
+  <regex type="pcre2">^[^%]*%\S+-(?:1130(?:14|22)):.*?[ :]server (?:= )?([0-9a-fA-F.:]*[0-9a-fA-F])</regex>
+  <order>server</order>
+</decoder>
+
+<decoder name="our-cisco-firewall-line">
+  <parent>cisco-firewall</parent>
+  <regex type="pcre2">^[^%]*%\S+-308001:.*\(from (?:\w+ )?([0-9a-fA-F.:]*[0-9a-fA-F])\)</regex>
+  <order>srcip</order>
 </decoder>
 
 <!-- The audit log of Cisco Secure Firewall Management Center: `host: user@address, subsystem, action`. -->
@@ -509,6 +540,19 @@
 
 <decoder name="our-ids-fast-alert">
   <parent>ids-fast</parent>
-  <regex type="pcre2">^[^:]*:(\d+):\d+\] (.*?) (?:\[\*\*\] )?(?:\[Classification: [^\]]*\] )?\[Priority: (\d)\] \{(\S+)\} ([0-9a-fA-F.:]*[0-9a-fA-F]):(\d+) -> ([0-9a-fA-F.:]*[0-9a-fA-F]):(\d+)</regex>
-  <order>id, signature, severity, protocol, srcip, srcport, dstip, dstport</order>
+  <regex type="pcre2">^[^:]*:(\d+):\d+\] (.*?) (?:\[\*\*\] )?(?:\[Classification: [^\]]*\] )?\[Priority: (\d+)\]</regex>
+  <order>id, signature, severity</order>
+</decoder>
+
+<decoder name="our-ids-fast-alert">
+  <parent>ids-fast</parent>
+  <regex type="pcre2">\] \{(\S+)\} ([0-9a-fA-F.:]*[0-9a-fA-F]):(\d+) -> ([0-9a-fA-F.:]*[0-9a-fA-F]):(\d+)</regex>
+  <order>protocol, srcip, srcport, dstip, dstport</order>
+</decoder>
+
+<!-- Snort writes no ports for ICMP. -->
+<decoder name="our-ids-fast-alert">
+  <parent>ids-fast</parent>
+  <regex type="pcre2">\] \{(\S+)\} (\d[\d.]+) -> (\d[\d.]+)\s*$</regex>
+  <order>protocol, srcip, dstip</order>
 </decoder>

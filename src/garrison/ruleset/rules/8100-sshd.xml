@@ -356,7 +356,7 @@
   <rule id="200135" level="5">
     <if_sid>200100</if_sid>
     <match>^Received request from |^refused local port forward: |^refused streamlocal port forward: </match>
-    <throttle timeframe="3600" />
+    <throttle timeframe="3600">srcip?</throttle>
     <description>sshd: a user tried to open a forbidden tunnel.</description>
     <mitre><id>T1572</id></mitre>
     <group>access_denied,pci_dss_10.2.4,</group>

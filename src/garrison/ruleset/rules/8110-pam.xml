@@ -35,7 +35,7 @@
   <!-- This line has no name and no address. The next line of the same attempt has both. -->
   <rule id="200203" level="2">
     <if_sid>200200</if_sid>
-    <match>user unknown|could not identify user|bad username</match>
+    <regex type="pcre2">user (?:\(.*\) )?unknown|could not identify user|bad username|could not obtain user info|" does not exist in /etc/passwd</regex>
     <description>PAM: an unknown user was tried.</description>
     <mitre>
       <id>T1110.001</id>
@@ -125,6 +125,57 @@
     <match>(systemd-run0:session)</match>
     <description>run0: the user with id $(uid) ran a command as $(dstuser).</description>
     <mitre><id>T1548</id></mitre>
+  </rule>
+
+  <rule id="200214" level="10">
+    <if_sid>200200</if_sid>
+    <regex type="pcre2">^(?:pam_unix\([^)]*\): )?user \[.*\] has (?:blank password; authenticated without it|expired blank password)</regex>
+    <throttle timeframe="3600">dstuser, program_name?</throttle>
+    <description>PAM: $(dstuser) was accepted without a password, because the account has none.</description>
+    <mitre><id>T1078</id></mitre>
+    <group>authentication_success,pci_dss_8.2.3,pci_dss_10.2.5,nist_800_53_IA.5,</group>
+  </rule>
+
+  <rule id="200215" level="3">
+    <if_sid>200200</if_sid>
+    <regex type="pcre2">^(?:pam_unix\([^)]*\): )?expired password for user </regex>
+    <throttle timeframe="3600">dstuser</throttle>
+    <description>PAM: the password of $(dstuser) has expired and must be changed.</description>
+    <group>pci_dss_8.2.4,nist_800_53_IA.5,</group>
+  </rule>
+
+  <rule id="200216" level="7">
+    <if_sid>200200</if_sid>
+    <regex type="pcre2">^(?:pam_unix\([^)]*\): )?(?:account \S+ has password changed in future|user ".*" has corrupted passwd entry)</regex>
+    <throttle timeframe="3600">dstuser</throttle>
+    <description>PAM: the entry of $(dstuser) in the password files is wrong.</description>
+    <mitre><id>T1098</id></mitre>
+    <group>account_changed,</group>
+  </rule>
+
+  <rule id="200217" level="4">
+    <if_sid>200200</if_sid>
+    <regex type="pcre2">^(?:pam_unix\([^)]*\): )?(?:new password not acceptable|user not authenticated|user shadow entry expired|user password changed by another process|password not changed for )</regex>
+    <throttle timeframe="3600">dstuser?</throttle>
+    <description>PAM: a change of a password was refused.</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="200218" level="7">
+    <if_sid>200200</if_sid>
+    <regex type="pcre2">^(?:pam_unix\([^)]*\): )?(?:unix_(?:chkpwd|update) (?:abnormal exit|waitpid )|helper binary execve failed|The (?:support for )?password hash |crypt\(\) failure|Algo \S+ not supported)</regex>
+    <throttle timeframe="3600">program_name?</throttle>
+    <description>PAM: passwords cannot be checked or stored.</description>
+    <group>service_availability,</group>
+  </rule>
+
+  <rule id="200219" level="8">
+    <if_sid>200200</if_sid>
+    <regex type="pcre2">^(?:pam_unix\([^)]*\): )?(?:inappropriate use of Unix helper binary|user mismatch detected)</regex>
+    <throttle timeframe="3600">uid?</throttle>
+    <description>PAM: the user with id $(uid) misused the helper that checks passwords.</description>
+    <mitre><id>T1110.001</id></mitre>
+    <group>access_denied,pci_dss_10.2.4,</group>
   </rule>
 
   <rule id="200230" level="5">

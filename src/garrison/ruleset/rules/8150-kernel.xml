@@ -108,7 +108,7 @@
   <rule id="200612" level="7">
     <if_sid>200600</if_sid>
     <match>possible SYN flooding on port</match>
-    <throttle timeframe="3600" />
+    <throttle timeframe="3600">dstport?</throttle>
     <description>kernel: a flood of connections to port $(dstport).</description>
     <mitre>
       <id>T1499.001</id>
@@ -222,7 +222,7 @@
   <rule id="200626" level="6">
     <if_sid>200600</if_sid>
     <match>apparmor="STATUS" operation="profile_remove"</match>
-    <throttle timeframe="3600" />
+    <throttle timeframe="3600">file?</throttle>
     <description>kernel: an AppArmor profile was removed.</description>
     <mitre><id>T1562.001</id></mitre>
     <group>protection_off,pci_dss_10.2.6,nist_800_53_AU.9,</group>
@@ -265,7 +265,7 @@
     <if_matched_sid>200651</if_matched_sid>
     <same_srcip />
     <different_dstport />
-    <throttle timeframe="3600" series="scan">srcip</throttle>
+    <throttle timeframe="3600" series="scan">srcip, dstip?</throttle>
     <dstport type="pcre2">.</dstport>
     <description>Packet filter: $(srcip) scans ports.</description>
     <mitre>
@@ -291,7 +291,7 @@
     <if_matched_sid>200655</if_matched_sid>
     <same_srcip />
     <different_dstport />
-    <throttle timeframe="3600" series="scan">srcip</throttle>
+    <throttle timeframe="3600" series="scan">srcip, dstip?</throttle>
     <description>Packet filter: $(srcip) scans ports.</description>
     <mitre><id>T1046</id></mitre>
     <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>

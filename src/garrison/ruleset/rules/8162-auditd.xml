@@ -73,7 +73,7 @@
     <if_sid>202100</if_sid>
     <field name="audit.type" type="pcre2">^(?:USER_)?AVC$</field>
     <match>apparmor="DENIED"| denied </match>
-    <throttle timeframe="3600">profile, action, file</throttle>
+    <throttle timeframe="3600">profile, action, file, audit.command?</throttle>
     <description>auditd: AppArmor or SELinux denied an access of $(audit.command).</description>
     <group>access_denied,nist_800_53_AC.6,</group>
   </rule>
@@ -178,7 +178,7 @@
   <rule id="202119" level="6">
     <if_sid>202100</if_sid>
     <match>apparmor="STATUS" operation="profile_remove"</match>
-    <throttle timeframe="3600" />
+    <throttle timeframe="3600">file?</throttle>
     <description>auditd: an AppArmor profile was removed.</description>
     <group>protection_off,</group>
   </rule>

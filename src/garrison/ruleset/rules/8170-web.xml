@@ -12,6 +12,7 @@
     <alias name="id">status, status_code, statusCode, response_status, response_code, DownstreamStatus, http.response.status_code</alias>
     <alias name="protocol">request_method, method, RequestMethod, request.method, http.request.method</alias>
     <alias name="user_agent">http_user_agent, userAgent, agent, user_agent.original</alias>
+    <alias name="site">backend, server_name, vhost, http_host, host, RequestHost, request.host, url.domain</alias>
     <alias name="srcuser">remote_user, remoteUser, ClientUsername</alias>
     <description>Web access: all requests.</description>
   </rule>
@@ -19,7 +20,7 @@
   <rule id="201001" level="7">
     <if_sid>201000</if_sid>
     <url type="pcre2">(?i)(?:\.|%2e|%252e){2}(?:/|\\|%2f|%5c|%252f|%255c)+(?:\.|%2e|%252e){2}|/etc/(?:passwd|shadow|hosts)\b|(?:win|boot|system)\.ini\b|/proc/self/|%2fetc%2f(?:passwd|shadow)|169\.254\.169\.254(?:/|%2f)|metadata\.google\.internal</url>
-    <throttle timeframe="3600" series="web-attack">srcip</throttle>
+    <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: $(srcip) tries to read files outside the site.</description>
     <mitre>
       <id>T1190</id>
@@ -31,7 +32,7 @@
   <rule id="201002" level="7">
     <if_sid>201000</if_sid>
     <url type="pcre2">(?i)union(?:[\s+]|%20|%09|%0a|/\*.*?\*/|%2f%2a)+(?:all(?:[\s+]|%20)+)?select|(?:'|%27|%22)(?:[\s+]|%20)*(?:or|and)(?:[\s+]|%20)+\S{0,32}?(?:=|%3d|like)|\d(?:[\s+]|%20)+(?:or|and)(?:[\s+]|%20)+\d+(?:=|%3d)\d|(?:;|%3b)(?:[\s+]|%20)*drop(?:[\s+]|%20)+table|information_schema|(?:'|%27)(?:\)|%29|[\s+]|%20)*(?:--(?:[\s+\x26-]|%20|$)|order(?:[\s+]|%20)+by)|xp_cmdshell|(?:sleep|benchmark|pg_sleep|extractvalue|updatexml)(?:\(|%28)|waitfor(?:[\s+]|%20)+delay</url>
-    <throttle timeframe="3600" series="web-attack">srcip</throttle>
+    <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: $(srcip) tries to inject SQL.</description>
     <mitre>
       <id>T1190</id>
@@ -42,7 +43,7 @@
   <rule id="201003" level="7">
     <if_sid>201000</if_sid>
     <url type="pcre2">(?i)(?:\x3c|%3c|%253c)(?:[\s+]|%20)*/?(?:script|svg|img|iframe|body|object)|javascript(?::|%3a)|on(?:error|load|mouseover)(?:=|%3d)|document(?:\.|%2e)cookie</url>
-    <throttle timeframe="3600" series="web-attack">srcip</throttle>
+    <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: $(srcip) tries to inject a script.</description>
     <mitre>
       <id>T1059.007</id>
@@ -54,7 +55,7 @@
   <rule id="201004" level="10">
     <if_sid>201000</if_sid>
     <regex type="pcre2">\(\)(?:\s|%20)*\{(?:\s|%20)*(?::|_|[A-Za-z])?[^}]{0,64};|(?i:\$|%24)(?:\{|%7b)[^}]{0,64}?(?:j|\$\{lower:j\}|\$\{upper:j\})(?:n|\$\{lower:n\}|\$\{upper:n\})[^}]{0,32}d[^}]{0,32}i[^:]{0,16}:|(?i:(?:\$|%24)(?:\{|%7b)jndi(?::|%3a))</regex>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600">srcip, site?</throttle>
     <description>Web attack: $(srcip) tries to run code through a header or a logged text.</description>
     <mitre>
       <id>T1190</id>
@@ -65,7 +66,7 @@
   <rule id="201005" level="8">
     <if_sid>201000</if_sid>
     <url type="pcre2">(?i)(?:[;|`]|%3b|%7c|%60|\$\(|%24%28|%0a)(?:[\s+]|%20)*(?:/(?:usr/)?bin/)?(?:wget|curl|nc|ncat|bash|sh|cat|id|uname|whoami|powershell|cmd\.exe|ping)(?:[\s+;|&)]|%20|%3b|$)|php(?:://|%3a%2f%2f)(?:input|filter)|auto_prepend_file|[?\x26](?:cmd|exec|command)=(?:whoami|id|uname|cat|ls|wget|curl)(?:[\s+;\x26]|%20|$)|invokefunction|class\.module\.classLoader|java\.lang\.Runtime|allow_url_include|data:[^,]{0,32};base64</url>
-    <throttle timeframe="3600" series="web-attack">srcip</throttle>
+    <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: $(srcip) tries to run a command.</description>
     <mitre>
       <id>T1190</id>
@@ -77,7 +78,7 @@
   <rule id="201006" level="6">
     <if_sid>201000</if_sid>
     <url type="pcre2">(?i)/\.(?:env|git/|svn/|aws/|ssh/|htaccess|htpasswd)|/wp-config\.php|/(?:backup|dump|database|db)\.sql|/phpinfo\.php|/WEB-INF/|/id_(?:rsa|ed25519)\b|/phpunit/|/cgi-bin/(?:\.|luci|test|printenv)|/boaform/|/hnap1|/manager/html|/solr/admin|/actuator/(?:env|heapdump|threaddump|gateway|jolokia|configprops|beans|mappings|loggers|shutdown|httptrace|httpexchanges)|/(?:phpmyadmin|pma|myadmin)\b|/shell\.php|/(?:c99|r57)\.php|/owa/auth/</url>
-    <throttle timeframe="3600" series="web-attack">srcip</throttle>
+    <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: $(srcip) looks for a known vulnerability.</description>
     <mitre>
       <id>T1595.002</id>
@@ -88,7 +89,7 @@
   <rule id="201007" level="6">
     <if_sid>201000</if_sid>
     <field name="user_agent" type="pcre2">(?i)sqlmap|fuzz faster|wfuzz|dirsearch|commix|whatweb|netsparker|nikto|nmap scripting|masscan|zgrab|gobuster|dirbuster|feroxbuster|wpscan|nuclei|acunetix|nessus|openvas|havij|arachni|hydra</field>
-    <throttle timeframe="3600" series="web-attack">srcip</throttle>
+    <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: $(srcip) uses an attacker's tool ($(user_agent)).</description>
     <mitre>
       <id>T1595.002</id>
@@ -100,7 +101,7 @@
   <rule id="201008" level="9">
     <if_sid>201001, 201002, 201003, 201005</if_sid>
     <id>^2</id>
-    <throttle timeframe="3600" series="web-answer">srcip</throttle>
+    <throttle timeframe="3600" series="web-answer">srcip, site?</throttle>
     <url type="pcre2" negate="yes">(?i)^(?:/|[^?]*\.(?:html?|css|js|txt|png|jpe?g|gif|svg|ico))\?</url>
     <description>Web attack: the server answered an attack of $(srcip) with status $(id). Check whether it worked.</description>
     <mitre>
@@ -112,7 +113,7 @@
   <rule id="201009" level="10">
     <if_sid>201004</if_sid>
     <id>^2</id>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600">srcip, site?</throttle>
     <description>Web attack: the server answered an attempt of $(srcip) to run code with status $(id).</description>
     <mitre>
       <id>T1190</id>
@@ -124,7 +125,7 @@
     <if_sid>201001, 201002, 201003, 201005</if_sid>
     <if_matched_group>web,accesslog,attack</if_matched_group>
     <same_srcip />
-    <throttle timeframe="3600" series="web-attack">srcip</throttle>
+    <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: many attacks from $(srcip).</description>
     <mitre>
       <id>T1595.002</id>
@@ -137,7 +138,7 @@
     <if_sid>201010</if_sid>
     <id>^2</id>
     <url type="pcre2" negate="yes">(?i)^(?:/|[^?]*\.(?:html?|css|js|txt|png|jpe?g|gif|svg|ico))\?</url>
-    <throttle timeframe="3600" series="web-answer">srcip</throttle>
+    <throttle timeframe="3600" series="web-answer">srcip, site?</throttle>
     <description>Web attack: the server answered one of many attacks of $(srcip) with status $(id). Check whether it worked.</description>
     <mitre><id>T1190</id></mitre>
     <group>web_attack_success,attack,pci_dss_6.5,pci_dss_11.4,nist_800_53_SI.4,</group>
@@ -146,7 +147,7 @@
   <rule id="201020" level="5">
     <if_sid>201000</if_sid>
     <id>^4</id>
-    <throttle timeframe="3600" series="web-refusal" joins="web-attack">srcip</throttle>
+    <throttle timeframe="3600" series="web-refusal" joins="web-attack">srcip, site?</throttle>
     <description>Web access: the request was refused ($(id)).</description>
     <group>web_error,pci_dss_6.5,pci_dss_11.4,</group>
   </rule>
@@ -160,7 +161,7 @@
   <rule id="201022" level="5">
     <if_sid>201020</if_sid>
     <id>^401$|^403$</id>
-    <throttle timeframe="3600" series="web-refusal" joins="web-attack">srcip</throttle>
+    <throttle timeframe="3600" series="web-refusal" joins="web-attack">srcip, site?</throttle>
     <description>Web access: $(srcip) may not see $(url).</description>
     <group>web_error,access_denied,pci_dss_6.5,pci_dss_10.2.4,</group>
   </rule>
@@ -168,7 +169,7 @@
   <rule id="201023" level="10" frequency="12" timeframe="60">
     <if_matched_sid>201020</if_matched_sid>
     <same_srcip />
-    <throttle timeframe="3600" series="web-refusal" joins="web-attack">srcip</throttle>
+    <throttle timeframe="3600" series="web-refusal" joins="web-attack">srcip, site?</throttle>
     <description>Web access: $(srcip) got many refusals; it looks for files that are not there.</description>
     <mitre>
       <id>T1595.003</id>
@@ -179,7 +180,7 @@
   <rule id="201024" level="10" frequency="10" timeframe="120">
     <if_matched_sid>201022</if_matched_sid>
     <same_srcip />
-    <throttle timeframe="3600" series="web-refusal">srcip</throttle>
+    <throttle timeframe="3600" series="web-refusal">srcip, site?</throttle>
     <description>Web access: $(srcip) was denied repeatedly.</description>
     <mitre>
       <id>T1110</id>
@@ -190,14 +191,14 @@
   <rule id="201030" level="5">
     <if_sid>201000</if_sid>
     <id>^5</id>
-    <throttle timeframe="3600" series="web-failure" />
+    <throttle timeframe="3600" series="web-failure">site?</throttle>
     <description>Web access: the server failed ($(id)).</description>
     <group>web_error,service_availability,pci_dss_6.5,</group>
   </rule>
 
   <rule id="201031" level="8" frequency="12" timeframe="60">
     <if_matched_sid>201030</if_matched_sid>
-    <throttle timeframe="3600" series="web-failure" />
+    <throttle timeframe="3600" series="web-failure">site?</throttle>
     <description>Web access: the server fails repeatedly.</description>
     <group>service_availability,pci_dss_6.5,</group>
   </rule>
@@ -205,7 +206,7 @@
   <rule id="201032" level="6">
     <if_sid>201000</if_sid>
     <regex type="pcre2">\] "(?:\\x[0-9A-Fa-f]{2}|\\[rnt0])</regex>
-    <throttle timeframe="3600" series="web-attack">srcip</throttle>
+    <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web access: $(srcip) sent data that is not HTTP.</description>
     <mitre>
       <id>T1046</id>
@@ -216,7 +217,7 @@
   <rule id="201033" level="6">
     <if_sid>201000</if_sid>
     <url type="pcre2">^.{2048}</url>
-    <throttle timeframe="3600" series="web-attack">srcip</throttle>
+    <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web access: $(srcip) sent a very long request.</description>
     <mitre>
       <id>T1190</id>
@@ -227,7 +228,7 @@
   <rule id="201011" level="7">
     <if_sid>201000</if_sid>
     <url type="pcre2">(?i)/(?:[^/?#]{0,64}/)*(?:c99|r57|b374k|wso\d{0,3}|alfa(?:shell|cgiapi)?|webshell|cmdshell|shell\d{0,2}|phpspy|antsword|behinder|mini(?:shell)?|indoxploit|marijuana|adminer-?shell|cmd)\.(?:php\d?|phtml|jspx?|aspx?|ashx|cfm|cgi)(?:[/?#]|$)</url>
-    <throttle timeframe="3600" series="web-attack">srcip</throttle>
+    <throttle timeframe="3600" series="web-attack">srcip, site?</throttle>
     <description>Web attack: $(srcip) asks for the file of a web shell.</description>
     <mitre>
       <id>T1505.003</id>
@@ -238,7 +239,7 @@
   <rule id="201012" level="10">
     <if_sid>201011</if_sid>
     <id>^2</id>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600">srcip, site?</throttle>
     <description>Web attack: the server answered a request of $(srcip) for a web shell with status $(id).</description>
     <mitre>
       <id>T1505.003</id>

@@ -20,7 +20,7 @@
     <if_sid>203100</if_sid>
     <field name="win.system.eventID" type="osmatch">^4625$</field>
     <options>no_full_log</options>
-    <throttle timeframe="3600" series="login">srcip|dstuser</throttle>
+    <throttle timeframe="3600" series="login">srcip|dstuser, win.system.computer?</throttle>
     <description>Windows: a login of $(win.eventdata.targetUserName) failed on $(win.system.computer).</description>
     <mitre>
       <id>T1110.001</id>
@@ -31,7 +31,7 @@
   <rule id="203102" level="10" frequency="8" timeframe="120">
     <if_matched_sid>203101</if_matched_sid>
     <same_field>win.eventdata.ipAddress</same_field>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="login">srcip, win.system.computer?</throttle>
     <description>Windows: brute force: 8 failed logins from $(win.eventdata.ipAddress) within two minutes.</description>
     <mitre>
       <id>T1110.001</id>
@@ -43,7 +43,7 @@
     <if_matched_sid>203101</if_matched_sid>
     <same_field>win.eventdata.ipAddress</same_field>
     <different_field>win.eventdata.targetUserName</different_field>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="login">srcip, win.system.computer?</throttle>
     <description>Windows: $(win.eventdata.ipAddress) tries many users (password spraying).</description>
     <mitre>
       <id>T1110.003</id>
@@ -220,7 +220,7 @@
     <field name="win.system.eventID" type="osmatch">^4768$|^4771$|^4776$</field>
     <field name="win.system.severityValue" type="pcre2">^AUDIT_FAILURE$</field>
     <options>no_full_log</options>
-    <throttle timeframe="3600" series="login">srcip|dstuser</throttle>
+    <throttle timeframe="3600" series="login">srcip|dstuser, win.system.computer?</throttle>
     <description>Windows: a domain login of $(win.eventdata.targetUserName) failed.</description>
     <mitre>
       <id>T1110.001</id>
@@ -232,7 +232,7 @@
     <if_sid>203100</if_sid>
     <field name="win.system.eventID" type="osmatch">^4648$</field>
     <options>no_full_log</options>
-    <throttle timeframe="3600">srcuser, dstuser</throttle>
+    <throttle timeframe="3600">srcuser, dstuser, win.system.computer?</throttle>
     <description>Windows: $(win.eventdata.subjectUserName) acted with the password of $(win.eventdata.targetUserName).</description>
     <mitre>
       <id>T1078</id>
@@ -328,7 +328,7 @@
     <field name="win.system.eventID" type="osmatch">^4769$</field>
     <field name="win.eventdata.ticketEncryptionType" type="osmatch">^0x17$</field>
     <field name="win.eventdata.serviceName" type="pcre2" negate="yes">\$$|^krbtgt</field>
-    <throttle timeframe="3600">dstuser</throttle>
+    <throttle timeframe="3600">dstuser, win.eventdata.serviceName?, srcip?, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: $(dstuser) got a service ticket with weak encryption for $(win.eventdata.serviceName).</description>
     <mitre><id>T1558.003</id></mitre>
@@ -338,7 +338,7 @@
   <rule id="203131" level="5">
     <if_sid>203100</if_sid>
     <field name="win.system.eventID" type="osmatch">^4825$|^6273$|^1203$</field>
-    <throttle timeframe="3600">win.system.eventID, srcip?, srcuser?, dstuser?</throttle>
+    <throttle timeframe="3600">win.system.eventID, srcip?, srcuser?, dstuser?, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: Remote Desktop, the Network Policy Server or AD FS refused a user on $(win.system.computer).</description>
     <group>authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
@@ -379,7 +379,7 @@
     <field name="win.system.eventID" type="osmatch">^4768$</field>
     <field name="win.eventdata.preAuthType" type="osmatch">^0$</field>
     <field name="win.eventdata.status" type="osmatch">^0x0$</field>
-    <throttle timeframe="3600">dstuser, srcip?</throttle>
+    <throttle timeframe="3600">dstuser, srcip?, win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows: $(srcip) got a ticket for $(dstuser) without a password.</description>
     <mitre><id>T1558.004</id></mitre>
@@ -392,7 +392,7 @@
     <field name="win.eventdata.shareName" type="pcre2">(?i)\\(?:ADMIN|C)\$$</field>
     <field name="win.eventdata.relativeTargetName" type="pcre2">(?i)\.(?:exe|dll|bat|ps1)$</field>
     <field name="win.eventdata.accessMask" type="pcre2">(?i)[2367abef]$</field>
-    <throttle timeframe="3600">srcip, srcuser, win.system.computer?</throttle>
+    <throttle timeframe="3600">srcip, srcuser, win.system.computer?, win.eventdata.relativeTargetName?</throttle>
     <options>no_full_log</options>
     <description>Windows: $(srcuser) asked to write a program to an administrative share from $(srcip).</description>
     <mitre><id>T1021.002</id></mitre>
@@ -467,7 +467,7 @@
   <rule id="203155" level="3">
     <if_sid>203152</if_sid>
     <field name="image" type="pcre2">(?i)^"?(?:\\+\?\?\\+)?(?:C:\\+ProgramData|%ProgramData%)\\+Microsoft\\+(?:Windows Defender|Microsoft Antimalware)\\+(?:Definition Updates|Platform)\\+[{\w][\w{}.-]*\\+\w+\.(?:sys|exe)"?$</field>
-    <throttle timeframe="3600" />
+    <throttle timeframe="3600">win.system.computer?</throttle>
     <options>no_full_log</options>
     <description>Windows Defender updated its own driver or service.</description>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
@@ -552,7 +552,7 @@
   <rule id="203174" level="7">
     <if_sid>203170</if_sid>
     <field name="win.system.eventID" type="osmatch">^1121$|^1123$|^1126$|^5013$</field>
-    <throttle timeframe="3600">win.system.eventID, win.system.computer?</throttle>
+    <throttle timeframe="3600">win.system.eventID, win.system.computer?, win.eventdata.path?</throttle>
     <options>no_full_log</options>
     <description>Windows Defender: it blocked a program, a connection or a change of its settings.</description>
     <group>access_denied,pci_dss_10.2.4,</group>
@@ -689,7 +689,7 @@
   <rule id="203210" level="6">
     <if_sid>203200</if_sid>
     <field name="win.system.eventID" type="osmatch">^27$|^28$|^255$</field>
-    <throttle timeframe="3600">win.system.eventID, win.eventdata.image?, win.system.computer?</throttle>
+    <throttle timeframe="3600">win.system.eventID, win.eventdata.image?, win.system.computer?, win.eventdata.targetFilename?</throttle>
     <options>no_full_log</options>
     <description>Sysmon: it blocked a file operation or failed (event $(win.system.eventID)).</description>
   </rule>
@@ -698,7 +698,7 @@
     <if_sid>203200</if_sid>
     <field name="win.system.eventID" type="osmatch">^13$</field>
     <regex type="pcre2">(?i)\\(?:(?:UseLogonCredential|DisableAntiSpyware|Disable(?:Realtime|Behavior)Monitoring|DisableIOAVProtection|LocalAccountTokenFilterPolicy)","details":"DWORD \(0x0+1\)|(?:EnableLUA|RunAsPPL|EnableFirewall|fDenyTSConnections|EnableScriptBlockLogging|DisableRestrictedAdmin)","details":"DWORD \(0x0+\)|Windows Defender\\+Exclusions\\+\w+\\|Classes\\+(?:ms-settings|mscfile)\\+shell\\)|_Classes\\+(?:ms-settings|mscfile)\\+shell\\</regex>
-    <throttle timeframe="3600">win.eventdata.targetObject, win.system.computer?</throttle>
+    <throttle timeframe="3600">win.eventdata.targetObject, win.system.computer?, win.eventdata.details?</throttle>
     <options>no_full_log</options>
     <description>Sysmon: $(win.eventdata.image) weakened a protection in the registry: $(win.eventdata.targetObject).</description>
     <mitre><id>T1112</id></mitre>
@@ -709,7 +709,7 @@
     <if_sid>203200</if_sid>
     <field name="win.system.eventID" type="osmatch">^17$|^18$</field>
     <field name="win.eventdata.pipeName" type="pcre2">(?i)^\\+(?:MSSE-\d+-server|postex_|msagent_|PSEXESVC|PAExec|RemCom_|csexecsvc|lsadump)</field>
-    <throttle timeframe="3600">win.eventdata.image, win.system.computer?</throttle>
+    <throttle timeframe="3600">win.eventdata.image, win.system.computer?, win.eventdata.pipeName?</throttle>
     <options>no_full_log</options>
     <description>Sysmon: $(win.eventdata.image) uses the pipe of a remote execution tool.</description>
     <group>attack,</group>

@@ -43,7 +43,7 @@
   <rule id="202005" level="6">
     <if_sid>202000</if_sid>
     <field name="message" type="pcre2">^TaskOOM event</field>
-    <throttle timeframe="3600" />
+    <throttle timeframe="3600">message?</throttle>
     <description>Container engine: a container ran out of memory.</description>
     <group>service_availability,</group>
   </rule>

@@ -28,7 +28,7 @@
   <rule id="202203" level="7">
     <if_sid>202200</if_sid>
     <regex type="pcre2">: zone transfer '[^']{1,300}' denied|: bad zone transfer request: </regex>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600">srcip, url?</throttle>
     <description>named: $(srcip) requested a forbidden zone transfer.</description>
     <mitre>
       <id>T1590.002</id>
@@ -39,7 +39,7 @@
   <rule id="202204" level="7">
     <if_sid>202200</if_sid>
     <regex type="pcre2">: update(?: forwarding)? '[^']+'(?: [A-Z]+)? denied|: update failed: rejected by secure update</regex>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600">srcip, url?</throttle>
     <description>named: $(srcip) tried to change a zone.</description>
     <mitre>
       <id>T1584.002</id>
@@ -66,7 +66,7 @@
   <rule id="202207" level="3">
     <if_sid>202200</if_sid>
     <match>: AXFR started</match>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600">srcip, url?</throttle>
     <description>named: a zone was transferred to $(srcip).</description>
     <mitre><id>T1590.002</id></mitre>
   </rule>
@@ -82,7 +82,7 @@
   <rule id="202209" level="5">
     <if_sid>202200</if_sid>
     <regex type="pcre2">\): (?:view \S+ )?(?:rpz \S+ (?:NXDOMAIN|NODATA|DROP|CNAME|Local-Data) rewrite|rate limit (?:drop|slip)) </regex>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600">srcip, url?</throttle>
     <description>named: a policy zone or a rate limit blocked a query of $(srcip).</description>
     <group>access_denied,pci_dss_10.2.4,</group>
   </rule>

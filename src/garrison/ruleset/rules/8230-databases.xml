@@ -42,7 +42,7 @@
   <rule id="202403" level="10" frequency="8" timeframe="120">
     <if_matched_sid>202401</if_matched_sid>
     <options>no_ar</options>
-    <throttle timeframe="3600" />
+    <throttle timeframe="3600">srcip?</throttle>
     <description>PostgreSQL: brute force: many failed logins.</description>
     <mitre>
       <id>T1110.001</id>

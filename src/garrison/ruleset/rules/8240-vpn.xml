@@ -91,7 +91,7 @@
 
   <rule id="202533" level="10" frequency="8" timeframe="300">
     <if_matched_sid>202532</if_matched_sid>
-    <throttle timeframe="3600" />
+    <throttle timeframe="3600">srcip?</throttle>
     <description>strongSwan: many logins failed.</description>
     <mitre>
       <id>T1110.001</id>

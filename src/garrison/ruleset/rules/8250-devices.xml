@@ -34,7 +34,7 @@
     <if_sid>203999, 204000</if_sid>
     <action type="osmatch">^login$|^authentication$</action>
     <status>^failed$|^failure$</status>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost?</throttle>
     <description>FortiGate: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
     <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
@@ -75,7 +75,7 @@
   <rule id="204007" level="6">
     <if_sid>203999, 204000</if_sid>
     <field name="signature" type="pcre2">.</field>
-    <throttle timeframe="3600">srcip, signature, action?</throttle>
+    <throttle timeframe="3600">srcip, signature, dstip?, action?</throttle>
     <description>FortiGate: threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -92,7 +92,7 @@
     <if_sid>203999, 204000</if_sid>
     <field name="type" type="osmatch">^utm$</field>
     <action type="pcre2">(?i)^(?:den[yi]|drop|block|reject|reset)</action>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600">srcip, dstip?</throttle>
     <description>FortiGate: the $(subtype) filter blocked a request of $(srcip).</description>
     <group>access_denied,pci_dss_10.2.4,</group>
   </rule>
@@ -101,7 +101,7 @@
     <if_sid>203999, 204000</if_sid>
     <field name="type" type="osmatch">^event$</field>
     <field name="level" type="osmatch">^emergency$|^alert$|^critical$|^error$</field>
-    <throttle timeframe="3600">logid, devname?</throttle>
+    <throttle timeframe="3600">logid, devname?, srcip?, dstuser?</throttle>
     <match negate="yes">subtype="wad"</match>
     <description>FortiGate: $(logdesc).</description>
     <group>service_availability,</group>
@@ -110,7 +110,7 @@
   <rule id="204011" level="5">
     <if_sid>203999, 204000</if_sid>
     <action type="osmatch">^ssl-login-fail$</action>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost?</throttle>
     <description>FortiGate: VPN login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
     <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
@@ -127,7 +127,7 @@
     <if_sid>203999, 204000</if_sid>
     <field name="result" type="pcre2">(?:XAUTH|EAP) authentication failed</field>
     <alias name="dstuser">xauthuser, eapuser</alias>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost?</throttle>
     <description>FortiGate: IPsec login of $(dstuser) failed from $(srcip).</description>
     <group>service_login_failed,authentication_failed,</group>
   </rule>
@@ -151,7 +151,7 @@
     <if_sid>204020</if_sid>
     <field name="type" type="osmatch">^THREAT$|^CORRELATION$</field>
     <field name="subtype" type="osmatch" negate="yes">^url$|^file$</field>
-    <throttle timeframe="3600">srcip, signature, action?</throttle>
+    <throttle timeframe="3600">srcip, signature, dstip?, action?</throttle>
     <description>PAN-OS: threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -168,7 +168,7 @@
     <if_sid>204020</if_sid>
     <field name="type" type="osmatch">^THREAT$</field>
     <action type="pcre2">(?i)^(?:den[yi]|drop|block|reject|reset)</action>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600">srcip, dstip?</throttle>
     <description>PAN-OS: the request of $(srcip) for $(url) was blocked.</description>
     <group>access_denied,pci_dss_10.2.4,</group>
   </rule>
@@ -262,7 +262,7 @@
   <rule id="204042" level="6">
     <if_sid>204040</if_sid>
     <field name="signature" type="pcre2">.</field>
-    <throttle timeframe="3600">srcip, signature, action?</throttle>
+    <throttle timeframe="3600">srcip, signature, dstip?, action?</throttle>
     <description>Check Point: threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -278,7 +278,7 @@
   <rule id="204044" level="5">
     <if_sid>204040</if_sid>
     <regex type="pcre2">action[:=]"?Failed Log In|Administrator failed to log in|audit_status[:=]"?Failure.*operation[:=]"?Log In</regex>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost?</throttle>
     <description>Check Point: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
     <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
@@ -318,8 +318,8 @@
 
   <rule id="204062" level="5">
     <if_sid>204060</if_sid>
-    <id>^113005$|^113015$|^605004$|^611102$|^716039$|^109006$|^308001$|^113016$|^113017$|^113021$|^109033$|^109034$</id>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <id>^113005$|^113015$|^605004$|^611102$|^716039$|^109006$|^308001$|^113016$|^113017$|^113021$|^109033$|^109034$|^109031$|^713166$|^713167$|^751011$|^772003$|^772004$|^772006$</id>
+    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost?</throttle>
     <description>Cisco firewall: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
     <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
@@ -327,7 +327,8 @@
 
   <rule id="204063" level="3">
     <if_sid>204060</if_sid>
-    <id>^605005$|^611101$|^113039$|^716001$|^716038$|^722051$|^113004$|^113012$</id>
+    <id>^605005$|^611101$|^113039$|^716001$|^716038$|^722051$|^113004$|^113012$|^109005$</id>
+    <field name="message" type="pcre2" negate="yes">^AAA user accounting </field>
     <description>Cisco firewall: $(dstuser) logged in from $(srcip).</description>
     <mitre><id>T1078</id></mitre>
     <group>service_login_accepted,authentication_success,pci_dss_10.2.5,</group>
@@ -344,8 +345,8 @@
 
   <rule id="204065" level="8">
     <if_sid>204060</if_sid>
-    <id>^502101$|^502102$|^113006$</id>
-    <description>Cisco firewall: an account was added, removed or locked: $(dstuser).</description>
+    <id>^502101$|^502102$|^113006$|^113007$</id>
+    <description>Cisco firewall: an account was added, removed, locked or unlocked: $(dstuser).</description>
     <mitre><id>T1098</id></mitre>
     <group>account_changed,pci_dss_8.1.2,nist_800_53_AC.2,</group>
   </rule>
@@ -354,7 +355,7 @@
     <if_sid>204060</if_sid>
     <id type="pcre2">^(?:43000[15]|4000\d\d|73310[12]|733201|401002|338[02]0\d|405001)$</id>
     <alias name="signature">message</alias>
-    <throttle timeframe="3600">srcip, signature, action?</throttle>
+    <throttle timeframe="3600">srcip, signature, dstip?, action?</throttle>
     <description>Cisco firewall: threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -379,7 +380,7 @@
     <if_sid>204060</if_sid>
     <field name="severity" type="osmatch">^0$|^1$|^2$</field>
     <id type="pcre2" negate="yes">^(?:4300|3020)</id>
-    <throttle timeframe="3600">id</throttle>
+    <throttle timeframe="3600">id, dstip?</throttle>
     <description>Cisco firewall: $(message)</description>
     <group>service_availability,</group>
   </rule>
@@ -387,9 +388,32 @@
   <rule id="204070" level="4">
     <if_sid>204060</if_sid>
     <id>^733100$|^733104$|^733105$</id>
-    <throttle timeframe="3600">id</throttle>
+    <throttle timeframe="3600">id, dstip?</throttle>
     <description>Cisco firewall: the rate of dropped packets suggests a scan or a flood.</description>
     <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204071" level="5">
+    <if_sid>204060</if_sid>
+    <id type="pcre2">^(?:1090(?:08|17|2[45]|40)|1130(?:13|29|3[0-8]|40)|610101|713198|734002)$</id>
+    <throttle timeframe="3600">id, srcip?, dstuser?, dstip?</throttle>
+    <description>Cisco firewall: access was refused: $(message)</description>
+    <group>access_denied,pci_dss_10.2.4,</group>
+  </rule>
+
+  <rule id="204072" level="7">
+    <if_sid>204060</if_sid>
+    <id type="pcre2">^(?:1090(?:0[23]|26)|1130(?:01|14|2[02]))$</id>
+    <throttle timeframe="3600">id, server?</throttle>
+    <description>Cisco firewall: an authentication server cannot be used: $(message)</description>
+    <group>service_availability,</group>
+  </rule>
+
+  <rule id="204073" level="2">
+    <if_sid>204060</if_sid>
+    <id>^113019$|^611103$|^716002$</id>
+    <description>Cisco firewall: a session of $(dstuser) ended.</description>
+    <group>pci_dss_10.2.5,</group>
   </rule>
 </group>
 
@@ -644,7 +668,7 @@
     <if_sid>204140</if_sid>
     <regex type="pcre2">(?i)(?:^(?:[^|]*\|){4,5}[^|=]{0,80}?|\bcat=\S{0,16}?)\b(?:threat|intrusion|ips|malware|virus|exploit|attack|honeypot|waf|appfw|(?:web)?reputation|brute.?force|port.?scan|botnet|ransomware|trojan|worm|phishing|injection|anomaly)\b|^[^=]*\|(?:SmartDefense|(?:New )?Anti.(?:Malware|Virus|Bot))\|</regex>
     <match type="pcre2" negate="yes">^(?:[^|]*\|){4,5}(?:url|file)\||^LEEF:(?:[^|]*\|){5,8}?cat=THREAT\|[Ss]ubtype=(?:url|file)\|</match>
-    <throttle timeframe="3600">srcip, signature, action?</throttle>
+    <throttle timeframe="3600">srcip, signature, dstip?, action?</throttle>
     <description>$(device.product): threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -668,7 +692,7 @@
   <rule id="204142" level="5">
     <if_sid>204141</if_sid>
     <regex type="pcre2">(?i)(?:log[ _-]?[io]n|\bauth(?:entication)?|sign[ -]?in)[ _-]?(?:fail|denied|reject|error)|fail(?:ed|ure)[ _-]?(?:log[ _-]?[io]n|\bauth(?:entication)?|sign[ -]?in)|(?:outcome|status|result)=fail</regex>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost?</throttle>
     <description>$(device.product): login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
     <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
@@ -685,7 +709,7 @@
   <rule id="204146" level="6">
     <if_sid>204140</if_sid>
     <field name="event.severity" type="osmatch">^7$|^8$|^9$|^10$|^High$|^Very-High$|^Critical$</field>
-    <throttle timeframe="3600">event.code, srcip</throttle>
+    <throttle timeframe="3600">event.code, srcip, dstip?</throttle>
     <description>$(device.product): $(event.name) (severity $(event.severity)).</description>
   </rule>
 
@@ -707,7 +731,7 @@
   <rule id="204149" level="4">
     <if_sid>204148</if_sid>
     <regex type="pcre2">^(?:[^|]*\|){4,5}(?:utm:|THREAT\|)|\|cat=THREAT\|</regex>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600">srcip, dstip?</throttle>
     <description>$(device.product): a content filter blocked a request of $(srcip).</description>
     <group>access_denied,pci_dss_10.2.4,</group>
   </rule>
@@ -716,7 +740,7 @@
     <if_sid>204140</if_sid>
     <field name="event.severity" type="osmatch">^6$</field>
     <match type="pcre2" negate="yes">(?i)\bact(?:ion)?=(?:den[yi]|drop|block|reject|reset|accept|allow)</match>
-    <throttle timeframe="3600">event.code, srcip?</throttle>
+    <throttle timeframe="3600">event.code, srcip?, dstip?</throttle>
     <description>$(device.product): warning: $(event.name).</description>
   </rule>
 
@@ -732,13 +756,14 @@
 </group>
 
 <group name="ids,suricata,">
+  <!-- A signature with the keyword `target` says which side attacks. The packet may have gone the other way. -->
   <rule id="204160" level="1" accuracy="0" noalert="1">
     <decoded_as>json</decoded_as>
     <field name="event_type" type="pcre2">.</field>
-    <alias name="srcip">src_ip</alias>
-    <alias name="dstip">dest_ip</alias>
-    <alias name="srcport">src_port</alias>
-    <alias name="dstport">dest_port</alias>
+    <alias name="srcip">alert.source.ip, src_ip</alias>
+    <alias name="dstip">alert.target.ip, dest_ip</alias>
+    <alias name="srcport">alert.source.port, src_port</alias>
+    <alias name="dstport">alert.target.port, dest_port</alias>
     <alias name="protocol">proto</alias>
     <alias name="action">alert.action</alias>
     <alias name="signature">alert.signature</alias>
@@ -748,7 +773,7 @@
   <rule id="204161" level="6">
     <if_sid>204160</if_sid>
     <field name="event_type" type="osmatch">^alert$</field>
-    <throttle timeframe="3600">srcip, signature, action?</throttle>
+    <throttle timeframe="3600">srcip, signature, dstip?, action?</throttle>
     <description>Suricata: threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -763,8 +788,8 @@
 
   <rule id="204163" level="3">
     <if_sid>204161</if_sid>
-    <field name="alert.severity" type="osmatch">^3$|^4$</field>
-    <throttle timeframe="3600">srcip, signature</throttle>
+    <field name="alert.severity" type="pcre2">^(?:[3-9]|\d\d+)$</field>
+    <throttle timeframe="3600">srcip, signature, dstip?, action?</throttle>
     <description>Suricata: notice about $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -784,7 +809,7 @@
   <rule id="204166" level="6">
     <if_sid>204165</if_sid>
     <field name="signature" type="pcre2">.</field>
-    <throttle timeframe="3600">srcip, signature</throttle>
+    <throttle timeframe="3600">srcip, signature, dstip?</throttle>
     <description>Suricata or Snort: threat from $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -794,6 +819,14 @@
     <field name="severity" type="osmatch">^1$</field>
     <throttle timeframe="3600">srcip, signature, dstip?</throttle>
     <description>Suricata or Snort: severe threat from $(srcip): $(signature).</description>
+    <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
+  </rule>
+
+  <rule id="204168" level="3">
+    <if_sid>204166</if_sid>
+    <field name="severity" type="pcre2">^(?:[3-9]|\d\d+)$</field>
+    <throttle timeframe="3600">srcip, signature, dstip?</throttle>
+    <description>Suricata or Snort: notice about $(srcip): $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
 </group>
@@ -823,7 +856,7 @@
   <rule id="204181" level="5">
     <if_sid>204180, 204186</if_sid>
     <field name="note" type="pcre2">::</field>
-    <throttle timeframe="3600">srcip, signature</throttle>
+    <throttle timeframe="3600">srcip, signature, dstip?</throttle>
     <description>Zeek: $(note): $(msg)</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -831,7 +864,7 @@
   <rule id="204182" level="10">
     <if_sid>204181</if_sid>
     <field name="note" type="pcre2">Guess|Brute|Scan|Injection|Heartbleed|Malware|Intel::</field>
-    <throttle timeframe="3600">srcip, signature</throttle>
+    <throttle timeframe="3600">srcip, signature, dstip?</throttle>
     <description>Zeek: attack from $(srcip): $(note).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -839,7 +872,7 @@
   <rule id="204183" level="8">
     <if_sid>204180</if_sid>
     <field name="seen.indicator" type="pcre2">.</field>
-    <throttle timeframe="3600">srcip, signature</throttle>
+    <throttle timeframe="3600">srcip, signature, dstip?</throttle>
     <description>Zeek: traffic of $(srcip) matches the indicator $(signature).</description>
     <group>ids,pci_dss_11.4,nist_800_53_SI.4,</group>
   </rule>
@@ -847,7 +880,7 @@
   <rule id="204184" level="5">
     <if_sid>204180</if_sid>
     <field name="auth_success" type="osmatch">^false$</field>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost?</throttle>
     <description>Zeek: an SSH login from $(srcip) to $(dstip) failed.</description>
     <mitre><id>T1110.001</id></mitre>
     <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
@@ -865,7 +898,7 @@
     <field name="success" type="osmatch">^false$</field>
     <regex type="pcre2">"username"|"KDC_ERR_(?:PREAUTH_FAILED|C_PRINCIPAL_UNKNOWN)"</regex>
     <alias name="dstuser">username, client</alias>
-    <throttle timeframe="3600" series="login">srcip</throttle>
+    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost?</throttle>
     <description>Zeek: a domain login of $(dstuser) failed from $(srcip).</description>
     <group>service_login_failed,authentication_failed,</group>
   </rule>
@@ -906,7 +939,7 @@
   <rule id="204404" level="5">
     <if_sid>204400</if_sid>
     <id type="pcre2">AUTH_?FAIL|BADAUTH|USER_LOCKED|QUIET_MODE_ON|VIOLATION|STCKYARPOVR|_DENY$|ERR_DISABLE|^FAIL$</id>
-    <throttle timeframe="3600">id, srcip?</throttle>
+    <throttle timeframe="3600">id, srcip?, message?</throttle>
     <description>Cisco IOS: access was refused: $(message)</description>
     <group>access_denied,pci_dss_10.2.4,</group>
   </rule>

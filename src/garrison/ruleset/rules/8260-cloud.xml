@@ -13,6 +13,9 @@
     <alias name="service">aws.eventSource, eventSource</alias>
     <alias name="dstuser">aws.requestParameters.userName, requestParameters.userName</alias>
     <alias name="invoked_by">aws.userIdentity.invokedBy, userIdentity.invokedBy</alias>
+    <alias name="account">aws.recipientAccountId, recipientAccountId</alias>
+    <alias name="region">aws.awsRegion, awsRegion</alias>
+    <alias name="resource">aws.requestParameters.name, aws.requestParameters.trailName, aws.requestParameters.bucketName, aws.requestParameters.detectorId, aws.requestParameters.groupId, aws.requestParameters.secretId, aws.requestParameters.roleArn, aws.requestParameters.roleName, aws.requestParameters.userName, aws.requestParameters.functionName, aws.requestParameters.instanceId, aws.requestParameters.keyId, aws.requestParameters.snapshotId, aws.requestParameters.dBInstanceIdentifier, aws.requestParameters.logGroupName, aws.requestParameters.configurationRecorderName, requestParameters.name, requestParameters.trailName, requestParameters.bucketName, requestParameters.detectorId, requestParameters.groupId, requestParameters.secretId, requestParameters.roleArn, requestParameters.roleName, requestParameters.userName, requestParameters.functionName, requestParameters.instanceId, requestParameters.keyId, requestParameters.snapshotId, requestParameters.dBInstanceIdentifier, requestParameters.logGroupName, requestParameters.configurationRecorderName, aws.resources, resources, aws.requestParameters.instancesSet.items, requestParameters.instancesSet.items</alias>
     <description>CloudTrail: all events.</description>
   </rule>
 
@@ -21,7 +24,7 @@
     <action type="osmatch">^ConsoleLogin$|^CredentialVerification$</action>
     <status negate="yes">^Success$</status>
     <alias name="dstuser">srcuser</alias>
-    <throttle timeframe="3600">srcip, account_type?</throttle>
+    <throttle timeframe="3600">srcip, account_type?, dstuser?, account?</throttle>
     <description>CloudTrail: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
     <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
@@ -60,7 +63,7 @@
 
   <rule id="204206" level="5">
     <if_sid>204205</if_sid>
-    <throttle timeframe="3600">srcuser, action</throttle>
+    <throttle timeframe="3600">srcuser, action, account?, region?, resource?</throttle>
     <description>CloudTrail: $(srcuser) was denied $(action).</description>
     <group>access_denied,pci_dss_10.2.4,</group>
   </rule>
@@ -69,7 +72,7 @@
     <if_matched_sid>204206</if_matched_sid>
     <same_srcuser />
     <different_action />
-    <throttle timeframe="3600">srcuser</throttle>
+    <throttle timeframe="3600">srcuser, account?</throttle>
     <description>CloudTrail: $(srcuser) was denied many different calls.</description>
     <mitre><id>T1580</id></mitre>
     <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>
@@ -128,7 +131,7 @@
     <if_sid>204200</if_sid>
     <field name="account_type" type="osmatch">^Root$</field>
     <action type="osmatch" negate="yes">^ConsoleLogin$</action>
-    <throttle timeframe="3600">srcip, action?</throttle>
+    <throttle timeframe="3600">srcip, action?, account?, region?, resource?</throttle>
     <description>CloudTrail: the root user called $(action).</description>
     <mitre><id>T1078.004</id></mitre>
   </rule>
@@ -155,7 +158,7 @@
     <if_sid>204200</if_sid>
     <field name="service" type="pcre2">^(?:cloudtrail|guardduty|securityhub|securitylake|config|macie2|inspector2|access-analyzer|detective|wafv2|waf|shield|network-firewall|monitoring|events|bedrock)\.</field>
     <action type="pcre2">^(?:Delete|Disable|BatchDisable|Disassociate|Stop|Update|Archive|BatchUpdateFindings|Create(?:IPSet|Filter))</action>
-    <throttle timeframe="3600">srcuser, action, srcip?</throttle>
+    <throttle timeframe="3600">srcuser, action, srcip?, account?, region?, resource?</throttle>
     <description>CloudTrail: $(srcuser) changed monitoring or a protection: $(action).</description>
     <mitre><id>T1562.001</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
@@ -171,7 +174,7 @@
   <rule id="204303" level="5">
     <if_sid>204200</if_sid>
     <action type="osmatch">^GetPasswordData$|^GetFederationToken$|^BatchGetSecretValue$|^AssumeRoot$|^PasswordRecoveryRequested$|^GetAccountAuthorizationDetails$</action>
-    <throttle timeframe="3600">srcuser, action, srcip?</throttle>
+    <throttle timeframe="3600">srcuser, action, srcip?, account?, region?, resource?</throttle>
     <description>CloudTrail: $(srcuser) requested credentials or a list of all rights: $(action).</description>
     <mitre><id>T1552</id></mitre>
     <group>secrets,pci_dss_10.2.1,</group>
@@ -180,7 +183,7 @@
   <rule id="204304" level="3">
     <if_sid>204200</if_sid>
     <action type="pcre2">^(?:(?:Run|Terminate)Instances|ModifyInstanceAttribute|(?:Create|Update|Delete)Function|AddRoleToDB|(?:Associate|Replace)IamInstanceProfile|Delete(?:Snapshot|Volume|Stack|Vpc|LogStream)$)</action>
-    <throttle timeframe="3600">srcuser, action, srcip?</throttle>
+    <throttle timeframe="3600">srcuser, action, srcip?, account?, region?, resource?</throttle>
     <description>CloudTrail: $(srcuser) changed machines, storage or functions: $(action).</description>
     <mitre><id>T1578</id></mitre>
     <group>config_changed,pci_dss_10.2.7,nist_800_53_CM.3,</group>
@@ -250,7 +253,7 @@
     <action type="pcre2">^policy\.evaluate_sign_on|^user\.(?:session\.start|authentication\.)</action>
     <status>^FAILURE$|^DENY$</status>
     <alias name="dstuser">srcuser</alias>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600">srcip, dstuser?</throttle>
     <description>Okta: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
     <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>
@@ -415,7 +418,7 @@
     <if_sid>204240</if_sid>
     <action type="pcre2">^user\.(?:failed_login|two_factor_challenge_failure)$</action>
     <alias name="dstuser">srcuser</alias>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600">srcip, dstuser?</throttle>
     <description>GitHub: login of $(dstuser) failed from $(srcip).</description>
     <group>service_login_failed,authentication_failed,</group>
   </rule>
@@ -436,7 +439,7 @@
     <if_sid>204260</if_sid>
     <action type="osmatch">^UserLoginFailed$</action>
     <alias name="dstuser">srcuser</alias>
-    <throttle timeframe="3600">srcip</throttle>
+    <throttle timeframe="3600">srcip, dstuser?</throttle>
     <description>Microsoft 365: login of $(dstuser) failed from $(srcip).</description>
     <mitre><id>T1110.001</id></mitre>
     <group>service_login_failed,authentication_failed,pci_dss_10.2.4,nist_800_53_AC.7,</group>

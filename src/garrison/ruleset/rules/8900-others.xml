@@ -99,7 +99,7 @@
   <rule id="204900" level="10" frequency="8" timeframe="120">
     <if_matched_group>service_login_failed</if_matched_group>
     <same_srcip />
-    <throttle timeframe="3600" series="login">srcip, account_type?</throttle>
+    <throttle timeframe="3600" series="login">srcip, dstip|devname|dvchost?, account_type?</throttle>
     <description>Brute force: 8 failed logins from $(srcip) within two minutes.</description>
     <mitre><id>T1110</id></mitre>
     <group>authentication_failures,attack,pci_dss_11.4,nist_800_53_SI.4,</group>
@@ -119,7 +119,7 @@
     <if_matched_group>device_drop</if_matched_group>
     <same_srcip />
     <different_dstport />
-    <throttle timeframe="3600" series="scan">srcip</throttle>
+    <throttle timeframe="3600" series="scan">srcip, dstip?</throttle>
     <description>Firewall: $(srcip) scans ports.</description>
     <mitre><id>T1046</id></mitre>
     <group>recon,pci_dss_11.4,nist_800_53_SI.4,</group>
