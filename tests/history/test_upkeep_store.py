@@ -11,11 +11,12 @@ import pytest
 
 from garrison.config.model import HistoryConfig, RetentionConfig
 from garrison.ground.clock import SystemClock
+from garrison.history.folder_store import SegmentFolder
 from garrison.history.keeper_serve import HistoryKeeper
 from garrison.history.logs_load import log_paths
 from garrison.history.reader_load import HistoryReader
 from garrison.history.retention import StoredFile, expired
-from garrison.history.segments import DAY_MS, Kind
+from garrison.history.segments import DAY_MS, GONE, Kind
 from garrison.history.upkeep_store import own_surveys, tidy
 from tests.history.written import arrived, seal_all, spool, times_of, write_alerts
 from tests.search.written import NOON, alert
@@ -97,3 +98,31 @@ def test_a_long_reader_keeps_only_the_spool_files_that_it_knows(tmp_path: Path) 
         seal_all(tmp_path)
         tidy(tmp_path, HistoryConfig(), NOW_MS)
         assert (log_paths(tmp_path, "events"), reader.count(), reader.faults) == (known, 1, [])
+
+
+def with_every_kind_of_file(logs: Path) -> SegmentFolder:
+    """Return a folder with one readable segment, a damaged one and the mark of a deleted one."""
+    for day in range(3):
+        write_alerts(logs, NOON - day * 86400)
+    seal_all(logs)
+    folder = SegmentFolder(logs, "alerts")
+    deleted, damaged, _ = sorted(folder.segments())
+    folder.mark(deleted, GONE)
+    folder.file_of(damaged).write_bytes(b"damaged")
+    assert not folder.verify(damaged)
+    return folder
+
+
+def test_only_parquet_files_lie_among_the_segments_also_after_an_upgrade(tmp_path: Path) -> None:
+    def suffixes(top: Path) -> list[str]:
+        return sorted(path.suffix for path in top.glob("*/*"))
+
+    folder = with_every_kind_of_file(tmp_path)
+    segments = sorted(folder.segments())
+    assert (suffixes(folder.path), suffixes(folder.notes)) == ([".parquet"], [".damaged", ".gone", ".words"])
+    for note in list(folder.notes.glob("*/*")):
+        note.rename(folder.path / note.relative_to(folder.notes))  # the places of version 0.3.0
+    assert sorted(folder.segments()) == segments and folder.words(segments[-1])
+    tidy(tmp_path, HistoryConfig(), round(NOON * 1000))
+    assert suffixes(folder.path) == [".parquet"]
+    assert sorted(folder.segments()) == segments and folder.words(segments[-1])

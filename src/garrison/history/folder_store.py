@@ -1,18 +1,21 @@
 """The folders of the history. Blocking.
 
     logs/history/alerts/DAY/, events/DAY/      this node's segments
+    logs/history/alerts-notes/DAY/ ...         their lists of words, and the marks of damaged and deleted ones
     logs/history/copies/NODE/alerts/DAY/ ...   copies of another node's segments
     logs/history/spool/                        events that are not sealed yet
 
-Files with other names are neither read nor deleted.
+The folders of segments hold only Parquet files, because other readers fail on anything else. Version 0.3.0 kept the
+notes there too; they count in both places until `move_notes`. Files with other names are neither read nor deleted.
 """
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import os
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -22,6 +25,7 @@ from garrison.ground.errors import StoreError
 from garrison.ground.files import sync_folder, write_atomic
 from garrison.history.segments import (
     DAMAGED,
+    GONE,
     KINDS,
     SEALED,
     WORDS,
@@ -53,18 +57,71 @@ class SegmentFolder:
         copies = f"copies/{quote(self.owner, safe='').replace('.', '%2E')}" if self.owner else ""
         return self.logs / ROOT / copies / self.kind
 
+    @property
+    def notes(self) -> Path:
+        """The folder with the days of all files that are not Parquet."""
+        return self.path.with_name(f"{self.kind}-notes")
+
     def segments(self, since_ms: int = 0) -> list[Segment]:
         """Return the segments in any state, from the day of `since_ms` on."""
         first, found = day_name(since_ms), []
+        for top in (self.path, self.notes):
+            for day in _names(top):
+                for name in _names(top / day, files=True) if day >= first and day[:4].isdigit() else ():
+                    segment = decode_segment(name)
+                    if (
+                        segment
+                        and segment.path == f"{day}/{name}"
+                        and (top == self.path or segment.state != SEALED)
+                    ):
+                        found.append(segment)
+        return list(dict.fromkeys(found))
+
+    def file_of(self, segment: Segment) -> Path:
+        """Return the file of a segment in any state."""
+        beside = self.path / segment.path
+        return beside if segment.state == SEALED or beside.exists() else self.notes / segment.path
+
+    def _words_files(self, segment: Segment) -> list[Path]:
+        return [(top / segment.path).with_suffix(WORDS) for top in (self.notes, self.path)]
+
+    def move_notes(self) -> None:
+        """Move all notes that lie among the segments to their own folder. Raises `OSError`."""
         for day in _names(self.path):
-            for name in _names(self.path / day, files=True) if day >= first and day[:4].isdigit() else ():
-                if (segment := decode_segment(name)) is not None and segment.path == f"{day}/{name}":
-                    found.append(segment)
-        return found
+            for name in _names(self.path / day, files=True):
+                path = self.path / day / name
+                is_note = path.suffix in (WORDS, f".{DAMAGED}", f".{GONE}")
+                if is_note and decode_segment(f"{path.stem}.{SEALED}"):
+                    (self.notes / day).mkdir(FOLDER_MODE, parents=True, exist_ok=True)
+                    with suppress(FileNotFoundError):
+                        path.replace(self.notes / day / name)
+
+    def mark(self, segment: Segment, state: str) -> None:
+        """Turn a segment into a damaged one, or into the empty mark of a deleted one. It works on a full disk too."""
+        marked = segment._replace(state=state)
+        for path in self._words_files(segment):
+            path.unlink(missing_ok=True)
+        with suppress(FileNotFoundError):
+            path = self.file_of(segment)
+            mark = path.replace(path.with_name(marked.name))
+            if state == GONE:
+                mark.unlink()  # an empty new file, because a backup may hold a hard link to the old one
+                mark.touch()
+            try:
+                mark.replace(self.make_place(marked))
+            except OSError as error:  # without room for the folder, `move_notes` tries again
+                if error.errno not in (errno.ENOSPC, errno.EDQUOT):
+                    raise
+
+    def write_words(self, segment: Segment, words: Iterable[bytes]) -> None:
+        """Store the words of a segment."""
+        path = self._words_files(segment)[0]
+        path.parent.mkdir(FOLDER_MODE, parents=True, exist_ok=True)
+        write_atomic(path, zlib.compress(b" ".join(sorted(words))), FILE_MODE)
 
     def make_place(self, segment: Segment) -> Path:
         """Return the path of a new segment, and create its folder."""
-        path = self.path / segment.path
+        path = (self.path if segment.state == SEALED else self.notes) / segment.path
         make_root(self.logs)
         path.parent.mkdir(FOLDER_MODE, parents=True, exist_ok=True)
         return path
@@ -92,17 +149,16 @@ class SegmentFolder:
 
     def remove(self, segment: Segment) -> None:
         """Delete a segment's files."""
-        path = self.path / segment.path
-        if segment.state == SEALED:
-            path.with_suffix(WORDS).unlink(missing_ok=True)
-        path.unlink(missing_ok=True)
+        for path in self._words_files(segment) if segment.state == SEALED else ():
+            path.unlink(missing_ok=True)
+        self.file_of(segment).unlink(missing_ok=True)
 
     def size_of(self, segment: Segment) -> int:
         """Return the bytes of a segment's files."""
-        path, size = self.path / segment.path, 0
-        with suppress(FileNotFoundError):
-            size += path.stat().st_size
-            size += path.with_suffix(WORDS).stat().st_size
+        size = 0
+        for path in (self.file_of(segment), *self._words_files(segment)):
+            with suppress(FileNotFoundError):
+                size += path.stat().st_size
         return size
 
     def verify(self, segment: Segment) -> bool:
@@ -110,17 +166,15 @@ class SegmentFolder:
         path = self.path / segment.path
         if path.is_file() and checksum_of(path) == segment.checksum:
             return True
-        with suppress(FileNotFoundError):
-            path.replace(path.with_suffix(f".{DAMAGED}"))
-        path.with_suffix(WORDS).unlink(missing_ok=True)
+        self.mark(segment, DAMAGED)
         return False
 
     def words(self, segment: Segment) -> bytes | None:
         """Return the words of a segment with blanks between them; None when they are unknown."""
-        try:
-            return zlib.decompress((self.path / segment.path).with_suffix(WORDS).read_bytes())
-        except (OSError, zlib.error):
-            return None
+        for path in self._words_files(segment):
+            with suppress(OSError, zlib.error):
+                return zlib.decompress(path.read_bytes())
+        return None
 
 
 def _names(folder: Path, *, files: bool = False) -> list[str]:

@@ -8,7 +8,6 @@ The rename is the only step that readers see. A kill or a full disk before it le
 from __future__ import annotations
 
 import fcntl
-import zlib
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -17,16 +16,14 @@ from typing import Any
 import duckdb
 
 from garrison.ground.errors import StoreError
-from garrison.ground.files import write_atomic
 from garrison.history.columns import parsed
 from garrison.history.engine_load import PARQUET, HistoryEngine, file_list
-from garrison.history.folder_store import FILE_MODE, SegmentFolder, checksum_of, locked, make_root
+from garrison.history.folder_store import SegmentFolder, checksum_of, locked, make_root
 from garrison.history.logs_load import BLOCK_BYTES, SourceLogFile
 from garrison.history.segments import (
     GONE,
     MAX_SEGMENT_BYTES,
     NO_END,
-    WORDS,
     Kind,
     Segment,
     by_source,
@@ -160,6 +157,5 @@ def _write(
         segment = segment._replace(first_ms=first_ms, last_ms=last_ms)
     folder.publish(path, segment)
     if words is not None and len(words) <= MAX_WORDS:
-        packed = zlib.compress(b" ".join(sorted(words)))
-        write_atomic((folder.path / segment.path).with_suffix(WORDS), packed, FILE_MODE)
+        folder.write_words(segment, words)
     return segment

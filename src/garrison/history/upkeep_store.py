@@ -20,10 +20,10 @@ from garrison.history.segments import (
     KINDS,
     MAX_SEGMENT_BYTES,
     SEAL_BYTES,
-    WORDS,
     Segment,
     by_source,
     current,
+    decode_segment,
     lost,
     merges,
     time_text,
@@ -120,7 +120,7 @@ def tidy(logs: Path, config: HistoryConfig, now_ms: int) -> None:
     files = [file for survey in surveys for file in _stored(survey)]
     deleted: dict[tuple[str, str], list[StoredFile]] = {}
     for file, option in expired(files, config, now_ms, shutil.disk_usage(logs).total).items():
-        _delete(file.path)
+        _delete(file.path, [survey.folder for survey in surveys])
         deleted.setdefault((file.kind, option), []).append(file)
     for (kind, option), gone in deleted.items():
         log.log(
@@ -134,18 +134,16 @@ def tidy(logs: Path, config: HistoryConfig, now_ms: int) -> None:
             sum(each.size_bytes for each in gone),
             option,
         )
+    for survey in surveys:  # last, because it needs room on the disk
+        survey.folder.move_notes()
 
 
-def _delete(path: Path) -> None:
-    """Delete a file of the spool, or leave the mark of a segment. The rename works on a full disk too."""
-    with suppress(FileNotFoundError):
-        if path.suffix == EVENT_SPOOL.suffix:
-            path.unlink()
-        else:
-            path.with_suffix(WORDS).unlink(missing_ok=True)
-            mark = path.replace(path.with_suffix(f".{GONE}"))
-            mark.unlink()  # an empty new file, because a backup may hold a hard link to the old one
-            mark.touch()
+def _delete(path: Path, folders: list[SegmentFolder]) -> None:
+    """Delete a file of the spool, or leave the mark of a segment."""
+    if (segment := decode_segment(path.name)) is None:
+        path.unlink(missing_ok=True)
+    else:
+        next(folder for folder in folders if folder.path == path.parents[1]).mark(segment, GONE)
 
 
 def _remove_replaced(survey: FolderSurvey) -> None:
