@@ -10,6 +10,9 @@ import pytest
 from garrison.outputs.alert import decode_alert
 from garrison.outputs.schemas import in_schema
 from tests.outputs.lab import NOW, Alert, alert
+from tests.ruleset.running import judge_all
+from tests.search.written import lines_of
+from tests.sigma.lab import windows
 
 
 def converted(fields: Alert, schema: str) -> Any:
@@ -23,7 +26,13 @@ def test_ecs_has_only_valid_addresses_and_ports() -> None:
     event = converted(fields, "ecs")
     assert event["source"] == {"ip": "::1", "address": "::1", "user": {"name": "a"}}
     assert event["destination"] == {"address": "db.example"}
-    assert event["event"] == {"kind": "alert", "id": "n1-7", "severity": 5, "original": "Invalid user u1"}
+    assert event["event"] == {
+        "kind": "alert",
+        "id": "n1-7",
+        "severity": 5,
+        "original": "Invalid user u1",
+        "category": ["host"],
+    }
     assert event["garrison"] == fields and "file" not in event
 
 
@@ -33,3 +42,63 @@ def test_ocsf(level: int, severity: int) -> None:
     assert (finding["severity_id"], finding["time"]) == (severity, NOW.timestamp() * 1000)
     assert finding["evidences"] == [{"src_endpoint": {"ip": "203.0.113.9", "port": 4022}}]
     assert finding["unmapped"] == alert(1, level=level)
+
+
+def real_alerts() -> dict[str, Alert]:
+    """Return alerts that the starter ruleset and the node's writer make of logs of several products."""
+    audit = "msg=audit(1.0:7):"
+    logs = {
+        "login": ("1", "Nov 25 10:00:00 gate sshd[7]: Failed password for ana from 203.0.113.9 port 4001 ssh2"),
+        "audit": ("1", f'type=SYSCALL {audit} syscall=59 success=yes ppid=8 pid=9 exe="/tmp/job" type=EXECVE {audit} argc=2 a0="job" a1=612062'),
+        "sysmon": ("f", windows(Image=r"C:\W\wevtutil.exe", CommandLine='wevtutil cl "Security"', ProcessId="9", ParentImage=r"C:\W\cmd.exe", User=r"LAB\ana")),
+        "sudo": ("1", "Nov 25 10:00:00 gate sudo[7]: ana : TTY=pts/0 ; PWD=/ ; USER=root ; COMMAND=/usr/bin/id -u"),
+    }  # fmt: skip
+    alerts = {
+        name: orjson.loads(lines_of(judge_all([(b"x", log.encode())], queue=queue)))
+        for name, (queue, log) in logs.items()
+    }
+    finding = {
+        "cve": "CVE-2024-6387",
+        "severity": "High",
+        "package": {"name": "openssh-server", "version": "1:9.2p1-2"},
+    }
+    alerts["finding"] = alert(1, data={"vulnerability": finding})
+    alerts["finding"]["rule"]["groups"] = ["vulnerability-detector"]
+    return alerts
+
+
+def test_ecs_names_process_user_cve_and_category() -> None:
+    events = {name: converted(fields, "ecs") for name, fields in real_alerts().items()}
+    assert events["sysmon"]["process"] == {
+        "name": "wevtutil.exe",
+        "executable": r"C:\W\wevtutil.exe",
+        "command_line": 'wevtutil cl "Security"',
+        "pid": 9,
+        "parent": {"name": "cmd.exe", "executable": r"C:\W\cmd.exe"},
+    }
+    assert events["sysmon"]["user"] == {"name": r"LAB\ana"}
+    assert events["audit"]["process"] == {
+        "name": "job",
+        "executable": "/tmp/job",
+        "command_line": "job a b",
+        "pid": 9,
+        "parent": {"pid": 8},
+    }
+    assert events["sudo"]["process"]["command_line"] == "/usr/bin/id -u"
+    assert (events["login"]["event"]["category"], events["login"]["event"]["outcome"]) == (
+        ["authentication"],
+        "failure",
+    )
+    assert events["finding"]["vulnerability"]["id"] == "CVE-2024-6387"
+    assert events["finding"]["event"]["category"] == ["vulnerability"]
+
+
+def test_ocsf_names_process_user_and_cve() -> None:
+    findings = {name: converted(fields, "ocsf") for name, fields in real_alerts().items()}
+    [evidence] = findings["sysmon"]["evidences"]
+    assert (evidence["process"]["cmd_line"], evidence["user"]["name"]) == (
+        'wevtutil cl "Security"',
+        r"LAB\ana",
+    )
+    assert evidence["process"]["parent_process"]["file"]["path"] == r"C:\W\cmd.exe"
+    assert findings["finding"]["vulnerabilities"][0]["cve"] == {"uid": "CVE-2024-6387"}

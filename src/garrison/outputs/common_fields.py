@@ -62,8 +62,16 @@ def process_of(alert: OutgoingAlert) -> AlertProcess:
     windows = (_WINDOWS + name for name in ("image", "newProcessName", "sourceImage", "processName"))
     return AlertProcess(
         executable=first_text(alert, *windows, "data.audit.exe", "syscheck.audit.process.name"),
-        command_line=first_text(alert, f"{_WINDOWS}commandLine") or _audit_command(alert) or alert.text("data.command"),
-        pid=_pid(alert, f"{_WINDOWS}newProcessId", f"{_WINDOWS}processId", "data.audit.pid", "syscheck.audit.process.id"),
+        command_line=first_text(alert, f"{_WINDOWS}commandLine")
+        or _audit_command(alert)
+        or alert.text("data.command"),
+        pid=_pid(
+            alert,
+            f"{_WINDOWS}newProcessId",
+            f"{_WINDOWS}processId",
+            "data.audit.pid",
+            "syscheck.audit.process.id",
+        ),
     )
 
 
@@ -71,9 +79,16 @@ def parent_of(alert: OutgoingAlert) -> AlertProcess:
     """Return the parent of that process. Windows's event 4688 calls the parent `processId`."""
     creator = (f"{_WINDOWS}processId",) if alert.text(f"{_WINDOWS}newProcessId") else ()
     return AlertProcess(
-        executable=first_text(alert, f"{_WINDOWS}parentImage", f"{_WINDOWS}parentProcessName", "syscheck.audit.process.parent_name"),
+        executable=first_text(
+            alert,
+            f"{_WINDOWS}parentImage",
+            f"{_WINDOWS}parentProcessName",
+            "syscheck.audit.process.parent_name",
+        ),
         command_line=first_text(alert, f"{_WINDOWS}parentCommandLine"),
-        pid=_pid(alert, f"{_WINDOWS}parentProcessId", *creator, "data.audit.ppid", "syscheck.audit.process.ppid"),
+        pid=_pid(
+            alert, f"{_WINDOWS}parentProcessId", *creator, "data.audit.ppid", "syscheck.audit.process.ppid"
+        ),
     )
 
 

@@ -6,6 +6,7 @@ Sources: https://www.elastic.co/docs/reference/ecs, https://schema.ocsf.io/1.8.0
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import replace
@@ -17,6 +18,14 @@ from garrison.config.sections.checks import is_address
 from garrison.config.sections.reading import whole
 from garrison.ground import version
 from garrison.outputs.alert import OutgoingAlert
+from garrison.outputs.common_fields import (
+    AlertProcess,
+    categories_of,
+    cves_of,
+    first_text,
+    parent_of,
+    process_of,
+)
 from garrison.search.values import texts_of
 
 _ECS_TEXTS = {
@@ -29,13 +38,12 @@ _ECS_TEXTS = {
     "observer.name": "manager.name",
     "event.original": "full_log",
     "event.action": "data.action",
-    "process.name": "predecoder.program_name",
-    "source.address": "data.srcip",
-    "source.user.name": "data.srcuser",
-    "destination.address": "data.dstip",
-    "user.name": "data.dstuser",
+    "source.address": "source.ip",
+    "destination.address": "destination.ip",
     "url.original": "data.url",
-    "file.path": "syscheck.path",
+    "vulnerability.severity": "data.vulnerability.severity",
+    "package.name": "data.vulnerability.package.name",
+    "package.version": "data.vulnerability.package.version",
     "file.hash.sha256": "syscheck.sha256_after",
 }
 _ECS_LISTS = {
@@ -58,6 +66,7 @@ def in_schema(batch: Sequence[OutgoingAlert], schema: str) -> Sequence[OutgoingA
 
 def ecs_event(alert: OutgoingAlert) -> dict[str, Any]:
     """Return the event. `event.severity` is the rule's level."""
+    process, cves = process_of(alert), cves_of(alert)
     return _nested(
         {
             "@timestamp": alert.at.isoformat(timespec="milliseconds"),
@@ -65,9 +74,19 @@ def ecs_event(alert: OutgoingAlert) -> dict[str, Any]:
             "event.kind": "alert",
             "event.id": alert.id,
             "event.severity": alert.level,
+            "event.category": categories_of(alert),
+            "event.outcome": _outcome(alert),
             "observer.product": "Garrison",
+            "process": _ecs_process(process),
+            "process.name": process.name or alert.text("predecoder.program_name"),
+            "process.parent": _ecs_process(parent_of(alert)),
+            "user.name": first_text(alert, "user.name", "source.user.name"),
+            "file.path": first_text(alert, "file.path"),
+            "vulnerability.id": cves[0] if len(cves) == 1 else cves,
+            "vulnerability.enumeration": "CVE" if cves else "",
             "source": _endpoint(alert, "src"),
             "destination": _endpoint(alert, "dst"),
+            "source.user.name": first_text(alert, "source.user.name"),
             **{name: alert.text(path) for name, path in _ECS_TEXTS.items()},
             **{name: texts_of(alert.fields, path) for name, path in _ECS_LISTS.items()},
             "garrison": orjson.Fragment(alert.line),
@@ -81,8 +100,10 @@ def ocsf_finding(alert: OutgoingAlert) -> dict[str, Any]:
         {
             "src_endpoint": _endpoint(alert, "src"),
             "dst_endpoint": _endpoint(alert, "dst"),
-            "user.name": alert.text("data.dstuser"),
-            "actor.user.name": alert.text("data.srcuser"),
+            "user.name": first_text(alert, "user.name"),
+            "actor.user.name": first_text(alert, "source.user.name"),
+            "process": _ocsf_process(process_of(alert), alert.id, parent_of(alert)),
+            "file": _ocsf_file(first_text(alert, "file.path")),
             "url.url_string": alert.text("data.url"),
         }
     )
@@ -90,7 +111,9 @@ def ocsf_finding(alert: OutgoingAlert) -> dict[str, Any]:
     return _nested(
         {
             "category_uid": 2,
+            "category_name": "Findings",
             "class_uid": 2004,
+            "class_name": "Detection Finding",
             "activity_id": 1,
             "type_uid": 200401,
             "status_id": 1,
@@ -108,6 +131,8 @@ def ocsf_finding(alert: OutgoingAlert) -> dict[str, Any]:
                 {"sub_technique" if "." in each else "technique": {"uid": each}} for each in techniques
             ],
             "resources": [{"type": "agent", "uid": alert.text("agent.id"), "name": alert.text("agent.name")}],
+            "finding_info.tags": [{"name": "category", "values": categories_of(alert)}],
+            "vulnerabilities": [_ocsf_vulnerability(alert, cve) for cve in cves_of(alert)],
             "evidences": [evidence] if evidence else [],
             "raw_data": alert.text("full_log"),
             "unmapped": orjson.Fragment(alert.line),
@@ -115,9 +140,57 @@ def ocsf_finding(alert: OutgoingAlert) -> dict[str, Any]:
     )
 
 
+def _outcome(alert: OutgoingAlert) -> str:
+    groups = texts_of(alert.fields, "rule.groups")
+    if "authentication_success" in groups:
+        return "success"
+    return (
+        "failure"
+        if {"authentication_failed", "authentication_failures", "access_denied"} & set(groups)
+        else ""
+    )
+
+
+def _ecs_process(process: AlertProcess) -> dict[str, Any]:
+    members = {"name": process.name, "executable": process.executable, "command_line": process.command_line}
+    return _nested({**members, "pid": process.pid})
+
+
+def _ocsf_process(process: AlertProcess, uid: str, parent: AlertProcess | None = None) -> dict[str, Any]:
+    """OCSF demands an id for each process, so `uid` stands in where the log has none."""
+    if not process.is_known:
+        return {}
+    return _nested(
+        {
+            "name": process.name,
+            "cmd_line": process.command_line,
+            "file": _ocsf_file(process.executable),
+            "pid": process.pid,
+            "uid": uid if process.pid is None else "",
+            "parent_process": _ocsf_process(parent, f"{uid}-parent") if parent else {},
+        }
+    )
+
+
+def _ocsf_file(path: str) -> dict[str, Any]:
+    return {"name": re.split(r"[/\\]", path)[-1] or path, "path": path, "type_id": 0} if path else {}
+
+
+def _ocsf_vulnerability(alert: OutgoingAlert, cve: str) -> dict[str, Any]:
+    package = {name: alert.text(f"data.vulnerability.package.{name}") for name in ("name", "version")}
+    return _nested(
+        {
+            "cve.uid": cve,
+            "severity": alert.text("data.vulnerability.severity"),
+            "affected_packages": [package] if all(package.values()) else [],
+        }
+    )
+
+
 def _endpoint(alert: OutgoingAlert, side: str) -> dict[str, Any]:
     """Return address and port if they are valid, because receivers refuse an event with a wrong type."""
-    address, port = alert.text(f"data.{side}ip"), whole(alert.text(f"data.{side}port"))
+    address = alert.text("source.ip" if side == "src" else "destination.ip")
+    port = whole(alert.text(f"data.{side}port"))
     if not address or "%" in address or not is_address(address):
         return {}
     return {"ip": address} if port is None or port > 65535 else {"ip": address, "port": port}

@@ -17,6 +17,7 @@ from tests.hosts.lab import HostLab, row_event
 from tests.node.test_processes import enroll
 from tests.outputs.java.servers import opensearch
 from tests.outputs.lab import OutputLab, alert, indexer_section
+from tests.outputs.test_schemas import real_alerts
 from tests.outputs.test_states import sync_of
 from tests.support.cluster import cluster
 from tests.support.peers.stock_agent import StockAgent
@@ -133,7 +134,13 @@ def test_a_composable_template_of_the_site_is_used(tmp_path: Path, peer: httpx.C
 def test_other_schemas(tmp_path: Path, peer: httpx.Client, schema: str, term: dict[str, str]) -> None:
     with lab_of(tmp_path, peer, f"<schema>{schema}</schema>") as lab:
         assert not lab.deliver(alert(1)).problem
-    assert search(peer, f"garrison-{schema}-*", query={"term": term})["hits"]["total"]["value"] == 1
+        assert search(peer, f"garrison-{schema}-*", query={"term": term})["hits"]["total"]["value"] == 1
+        assert not lab.deliver(*real_alerts().values()).problem
+    command = "process.command_line" if schema == "ecs" else "evidences.process.cmd_line"
+    assert (
+        search(peer, f"garrison-{schema}-*", query={"term": {command: "job a b"}})["hits"]["total"]["value"]
+        == 1
+    )
 
 
 def test_the_state_indexes_follow_the_hosts(

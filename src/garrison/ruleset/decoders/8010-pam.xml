@@ -93,7 +93,7 @@
 <decoder name="our-pam-account">
   <parent>pam</parent>
   <prematch type="pcre2">account (?:\S+ )?has (?:expired|password expired)|bad username \[|could not identify user</prematch>
-  <regex type="pcre2">^(?:pam_\w+\([^)]*\): )?(?|account (\S+) has|bad username \[([^\]]*)\]|could not identify user \(?from getpwnam\(([^\s)]+)\))</regex>
+  <regex type="pcre2">^(?:pam_\w+\([^)]*\): )?(?|account (\S+) has|bad username \[([^\]]*)\]|could not identify user \(from getpwnam\(([^\s)]+)\))</regex>
   <order>dstuser</order>
 </decoder>
 

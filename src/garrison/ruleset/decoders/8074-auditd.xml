@@ -54,6 +54,12 @@
 
 <decoder name="our-auditd-fields">
   <parent>auditd</parent>
+  <regex type="pcre2"> ppid=(\d+) pid=(\d+)</regex>
+  <order>audit.ppid, audit.pid</order>
+</decoder>
+
+<decoder name="our-auditd-fields">
+  <parent>auditd</parent>
   <regex type="pcre2"> auid=(\d+)</regex>
   <order>audit.auid</order>
 </decoder>
