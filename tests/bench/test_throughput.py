@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
+import re
 from pathlib import Path
+
+import pytest
 
 from garrison.bench.options import BenchmarkOptions
 from garrison.bench.plan import LoadLimits
+from garrison.bench.result import read_result
 from garrison.bench.run_serve import BenchmarkRun
 from garrison.bench.scenarios.throughput import RateStep, note
+from garrison.bench.table import text_of
+from garrison.bench.tools_client import STATE, events_received
 
 
 def step(wished: float, **changes: object) -> RateStep:
@@ -37,7 +44,26 @@ def test_a_step_is_held_when_all_was_sent_and_came_soon() -> None:
 def test_loss_is_counted_exactly_where_the_manager_counts() -> None:
     assert step(1000, received=9990).lost == 10
     assert step(1000, received=10_005).lost == 0
-    assert step(1000, received=None, marks_found=97).lost == 3
+
+
+@pytest.mark.parametrize(("received", "marks_found"), [(None, 100), (None, 97), (10_000, 97)])
+def test_loss_is_unknown_without_a_count_that_fits_the_marks(
+    tmp_path: Path, received: int | None, marks_found: int
+) -> None:
+    made, uncounted = run(tmp_path), step(2000, events=10_000, received=received, marks_found=marks_found)
+    note(made, [step(1000), uncounted])
+    assert uncounted.row()["lost"] == "unknown"
+    assert re.search(r"events lost +unknown", text_of(read_result(made.result.to_json(), "x")))
+    assert any("at least 3 events" in problem for problem in made.result.problems) is (marks_found < 100)
+
+
+@pytest.mark.parametrize(("dropped", "accepted"), [("events_dropped='30'\n", 70), ("", None)])
+def test_events_that_a_stock_manager_dropped_do_not_count(
+    tmp_path: Path, dropped: str, accepted: int | None
+) -> None:
+    (tmp_path / STATE).parent.mkdir(parents=True)
+    (tmp_path / STATE).write_text(f"events_received='100'\n{dropped}")
+    assert asyncio.run(events_received(tmp_path)) == accepted
 
 
 def test_the_highest_held_rate_gives_the_figures(tmp_path: Path) -> None:

@@ -11,7 +11,7 @@ MIN_CHANGE = 0.05
 
 def verdict(before: ResultFigure, after: ResultFigure) -> str:
     """Return `better` or `worse`; empty for a small change or a neutral figure."""
-    if not after.better or before.value == after.value:
+    if not after.better or before.value is None or after.value is None or before.value == after.value:
         return ""
     if before.value and abs(after.value / before.value - 1) < MIN_CHANGE:
         return ""
@@ -20,8 +20,8 @@ def verdict(before: ResultFigure, after: ResultFigure) -> str:
 
 
 def ratio(before: ResultFigure, after: ResultFigure) -> str:
-    """Return the new value divided by the old one, such as `1.25`; `-` for an old value of 0."""
-    return f"{after.value / before.value:.2f}" if before.value else "-"
+    """Return the new value divided by the old one, such as `1.25`; `-` for an old value of 0, or an unknown one."""
+    return f"{after.value / before.value:.2f}" if before.value and after.value is not None else "-"
 
 
 def comparison(before: Result, after: Result) -> str:

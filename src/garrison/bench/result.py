@@ -19,9 +19,9 @@ Better = Literal["more", "less", ""]
 
 @dataclass(frozen=True, slots=True)
 class ResultFigure:
-    """One value. `better` is the direction of an improvement; empty for a neutral figure."""
+    """One value. `better` is the direction of an improvement; empty for a neutral figure. None is unknown."""
 
-    value: float
+    value: float | None
     unit: str = ""
     better: Better = ""
 
@@ -46,7 +46,7 @@ class Result:
     processes: list[dict[str, Any]] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
 
-    def note(self, name: str, value: float, unit: str = "", better: Better = "") -> None:
+    def note(self, name: str, value: float | None, unit: str = "", better: Better = "") -> None:
         """Add a figure; the table shows figures in the order of these calls."""
         self.figures[name] = ResultFigure(value, unit, better)
 
@@ -71,7 +71,7 @@ def read_result(text: str, path: str) -> Result:
         figures: Mapping[str, Mapping[str, Any]] = fields.pop("figures")
         found = Result(**fields)
         found.figures = {name: ResultFigure(**each) for name, each in figures.items()}
-        if not all(isinstance(each.value, int | float) for each in found.figures.values()):
+        if not all(isinstance(each.value, int | float | None) for each in found.figures.values()):
             raise ValueError("a figure is not a number")
     except (ValueError, TypeError, KeyError, AttributeError, RecursionError) as error:
         raise Refused(f"{path} is not a result file of garrison bench --json: {error}") from error

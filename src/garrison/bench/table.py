@@ -20,6 +20,8 @@ def number(value: float) -> str:
 
 def shown(figure: ResultFigure) -> str:
     """Return a value with its unit; short times are in milliseconds."""
+    if figure.value is None:
+        return "unknown"
     if figure.unit == "s" and 0 < abs(figure.value) < 1:
         return f"{number(figure.value * 1000)} ms"
     return f"{number(figure.value)} {figure.unit}".rstrip()

@@ -20,7 +20,7 @@ IMPORT_TIMEOUT_S = 3600.0
 hangs."""
 STATE = "var/run/wazuh-analysisd.state"
 
-_RECEIVED = re.compile(r"^(?:total_events|events_received)='?(\d+)", re.MULTILINE)
+_COUNT = re.compile(r"^events_(received|dropped)='([0-9]+)'", re.MULTILINE)
 
 
 async def run_tool(home: Path, words: list[str], within_s: float = TOOL_TIMEOUT_S) -> tuple[float, str]:
@@ -53,13 +53,16 @@ async def import_keys(home: Path, path: Path) -> float:
 
 
 async def events_received(home: Path) -> int | None:
-    """Return the number of events that the manager has received since its start; None if it does not report it."""
+    """Return the number of events that the manager has accepted since its start; None if it does not report it.
+
+    A stock manager counts an event as received although it drops it from a full queue.
+    """
     try:
         return (await asyncio.to_thread(ask, home, ShowOwnStatus())).events
     except GarrisonError:
         pass
     try:
-        found = _RECEIVED.search((home / STATE).read_text("utf-8", "replace"))
+        counts = dict(_COUNT.findall((home / STATE).read_text("utf-8", "replace")))
     except OSError:
         return None
-    return int(found[1]) if found else None
+    return int(counts["received"]) - int(counts["dropped"]) if len(counts) == 2 else None

@@ -38,6 +38,7 @@ QUIET_S = 30.0
 longer."""
 
 MODERATE_LOAD = 0.8
+UNKNOWN = "unknown"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,29 +62,39 @@ class RateStep:
     cpu_s: float
     slowed: int
     wall_s: float
+    sees_alerts: bool = True
 
     @property
     def is_held(self) -> bool:
         """True when the manager held the rate."""
         is_sent = self.sent >= self.wished * SENT_SHARE
-        is_seen = self.marks_found >= self.marks_sent
+        is_seen = self.marks_found >= self.marks_sent and not self.lost
         return is_sent and is_seen and max(self.drained_s, self.p99_s) <= MAX_DELAY_S
 
     @property
-    def lost(self) -> int:
-        """The number of events that were not analyzed: exact if the manager counts them, else the missing marks."""
-        if self.received is not None:
-            return max(0, self.events - self.received)
-        return self.marks_sent - self.marks_found
+    def lost(self) -> int | None:
+        """The number of events that were not analyzed; None if the manager does not count them.
 
-    def row(self) -> dict[str, float]:
+        Events of other senders can make its count too high. It is not believed when more marks are missing.
+        """
+        if self.received is None:
+            return None
+        lost = max(0, self.events - self.received)
+        return lost if lost >= self.missing_marks else None
+
+    @property
+    def missing_marks(self) -> int:
+        """The marked lines without an alert. They are a sample, so at least this many events were lost."""
+        return max(0, self.marks_sent - self.marks_found) if self.sees_alerts else 0
+
+    def row(self) -> dict[str, float | str]:
         """Return a row of the table."""
         return {
             "wished/s": self.wished,
             "sent/s": round(self.sent, 1),
-            "analyzed/s": round(self.events / self.wall_s, 1),
+            "analyzed/s": UNKNOWN if self.lost is None else round((self.events - self.lost) / self.wall_s, 1),
             "alerts/s": round(self.alerts, 1),
-            "lost": self.lost,
+            "lost": UNKNOWN if self.lost is None else self.lost,
             "median ms": round(self.median_s * 1000, 2),
             "p99 ms": round(self.p99_s * 1000, 2),
             "max ms": round(self.max_s * 1000, 2),
@@ -117,7 +128,8 @@ async def play(run: BenchmarkRun) -> None:
 
 def _step_text(step: RateStep) -> str:
     return (
-        f"  {step.wished:,.0f}/s requested: {step.sent:,.0f}/s sent, {step.lost} lost, p99 {step.p99_s * 1000:,.0f} ms, "
+        f"  {step.wished:,.0f}/s requested: {step.sent:,.0f}/s sent, {step.row()['lost']} lost, "
+        f"p99 {step.p99_s * 1000:,.0f} ms, "
         f"{step.cpu_s / max(1, step.events) * 1e6:.0f} us an event, {'held' if step.is_held else 'not held'}"
     )
 
@@ -151,6 +163,7 @@ async def _step(run: BenchmarkRun, rate: float) -> RateStep:
         cpu_s=cpu_s,
         slowed=last.slowed - first.slowed,
         wall_s=wall_s,
+        sees_alerts=run.sees_alerts,
     )
 
 
@@ -201,14 +214,18 @@ def note(run: BenchmarkRun, steps: list[RateStep]) -> None:
     if over is not None:
         result.note("beyond: wished", over.wished, "1/s")
         result.note("beyond: sent", over.sent, "1/s")
-        result.note("beyond: analyzed", over.events / over.wall_s, "1/s", "more")
+        if over.lost is not None:
+            result.note("beyond: analyzed", (over.events - over.lost) / over.wall_s, "1/s", "more")
         result.note("beyond: turns slowed by back-pressure", over.slowed)
         result.note("beyond: caught up after", over.drained_s, "s", "less")
-    lost, doubled = sum(step.lost for step in steps), run.follower.reader.doubled
-    result.note("events lost", lost, "", "less")
+    lost = sum(step.missing_marks if step.lost is None else step.lost for step in steps)
+    doubled, is_counted = run.follower.reader.doubled, all(step.lost is not None for step in steps)
+    result.note("events lost", lost if is_counted else None, "", "less")
     if not held:
         result.problems.append(f"not even {steps[0].wished:,.0f} events/s were held")
     if lost:
-        result.problems.append(f"{lost} events were sent and are not known to have been analyzed")
+        result.problems.append(
+            f"{'' if is_counted else 'at least '}{lost} events were sent and are not known to have been analyzed"
+        )
     if doubled:
         result.problems.append(f"{doubled} marked lines raised more than one alert")
