@@ -51,6 +51,7 @@ class AgentAnswers:
     servers: tuple[ServerAnswer, ...]
     name: str | None = None
     logs: tuple[str, ...] = ()
+    groups: str | None = None
     enroll_manager: str | None = None
     enroll_port: int | str = 1515
     manager_ca: str | None = None
@@ -298,6 +299,11 @@ def _enrollment(answers: AgentAnswers) -> str:
         name = (
             "      <!-- the agent's name; without it, the name of the host -->\n"
             f"      <agent_name>{escape(answers.name)}</agent_name>\n"
+        )
+    if answers.groups is not None:
+        name += (
+            "      <!-- the agent's groups, with commas between them; they must exist -->\n"
+            f"      <groups>{escape(answers.groups)}</groups>\n"
         )
     if answers.enroll_manager is not None:
         manager = (

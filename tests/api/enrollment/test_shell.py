@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-import shlex
 import socket
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -14,7 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from garrison.api.enrollment.shell import posix, powershell, properties
-from garrison.api.enrollment.steps import EnrollmentOptions, port_test, steps
+from garrison.api.enrollment.steps import OWN_HOME, EnrollmentOptions, port_test, steps
 from garrison.config.parse import parse_agent
 
 HOSTILE = "a'b\"c $(id) `id` ; rm -rf / & | > x \\ \n * ~ \u2019; calc \u201b %PATH% ${x} !!"
@@ -86,9 +86,6 @@ def test_an_agent_gets_every_address_in_the_order_of_the_order(tmp_path: Path) -
 
     assert "WAZUH_MANAGER='siem.example,192.0.2.1,2001:db8::2' " in text_for("deb")
     assert 'WAZUH_MANAGER="siem.example,192.0.2.1,2001:db8::2" ' in text_for("windows")
-    words = shlex.split(text_for("rpm", "garrison"))
-    assert words[7::2] == ["siem.example:2514", "192.0.2.1:2514", "[2001:db8::2]:2514"]
-    assert words[6::2] == ["--manager"] * 3
     subprocess.run(["sh", "-c", text_for("container")], cwd=tmp_path, timeout=20, check=True)
     found = yaml.safe_load((tmp_path / "compose.yaml").read_text())
     config = parse_agent(found["configs"]["agent"]["content"], "ossec.conf").config
@@ -117,9 +114,9 @@ def test_the_certificates_are_there_before_the_agent_enrolls(tmp_path: Path) -> 
     assert 'WAZUH_REGISTRATION_CA="manager-ca.pem"' in windows["install"]
     assert powershell_text(windows["trust"].partition("-Value ")[2]) == PEM.rstrip()
     own = made("rpm", "garrison")
-    assert list(own) == ["install", "trust", "enroll", "start"]
-    assert own["install"].endswith("--manager-ca etc/manager-ca.pem")
-    assert own["enroll"].endswith("-v /opt/garrison-agent/etc/manager-ca.pem")
+    assert list(own) == ["install", "enroll", "trust", "start"]
+    assert own["enroll"].endswith("--manager-ca etc/manager-ca.pem")
+    assert "/var/lib/garrison-agent/etc/manager-ca.pem" in own["trust"]
     container = made("container")
     assert list(container) == ["install", "start"]
     subprocess.run(["sh", "-c", container["install"]], cwd=tmp_path, timeout=20, check=True)
@@ -152,17 +149,6 @@ def test_our_own_agent_and_a_key(system: str) -> None:
     order = EnrollmentOptions(
         system=system, address="2001:db8::1", name="x", group="web,db", password="p w", key="001 x any k"
     )
-    init, enroll, start = steps("garrison", order)
-    assert shlex.split(init.text)[6:] == [
-        "--manager",
-        "[2001:db8::1]:1514",
-        "--name",
-        "x",
-        "--password",
-        "p w",
-    ]
-    assert shlex.split(enroll.text)[2:] == ["-m", "2001:db8::1", "-p", "1515", "-A", "x", "-G", "web,db"]
-    assert start.text.endswith("garrison-control start")
     key = steps("key", order)[0].text
     assert "'001 x any k' | sudo tee /" in key and "client.keys" in key
 
@@ -200,3 +186,35 @@ def test_a_host_says_which_ports_it_reaches() -> None:
     for system in ("windows", "macos"):
         told = port_test(EnrollmentOptions(system=system, address="m'x")).text
         assert "1515" in told and "1514" in told and "m'x" not in told
+
+
+@pytest.mark.parametrize("system", ["deb", "rpm"])
+def test_our_agent_gets_the_home_of_its_service_which_starts_at_boot(tmp_path: Path, system: str) -> None:
+    order = EnrollmentOptions(
+        system=system,
+        address="2001:db8::1",
+        fallbacks=("m2",),
+        agent_port=2514,
+        enroll_port=2515,
+        name="web-1",
+        group="web,db",
+        password="it's $so",
+    )
+    _, enroll, start = steps("garrison", order)
+    unit = (Path(__file__).parents[3] / "deploy/systemd/garrison-agent.service").read_text()
+    assert (
+        f" agent --home {OWN_HOME}\n" in unit and start.text == "sudo systemctl enable --now garrison-agent"
+    )
+    command = enroll.text.replace("sudo garrison", f"{sys.executable} -m garrison.cli.main")
+    subprocess.run(["sh", "-c", command.replace(OWN_HOME, str(tmp_path))], timeout=60, check=True)
+    client = parse_agent((tmp_path / "etc/ossec.conf").read_text(), "ossec.conf").config.client
+    assert [(server.address, server.port) for server in client.servers] == [
+        ("2001:db8::1", 2514),
+        ("m2", 2514),
+    ]
+    assert (client.enrollment.port, client.enrollment.agent_name, client.enrollment.groups) == (
+        2515,
+        "web-1",
+        ("web", "db"),
+    )
+    assert (tmp_path / "etc/authd.pass").read_text().strip() == "it's $so"

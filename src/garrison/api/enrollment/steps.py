@@ -19,7 +19,20 @@ from garrison.ground.version import PROTOCOL
 SYSTEMS = ("deb", "rpm", "macos", "windows", "container")
 WAYS = ("package", "garrison", "key")
 AGENT_PORT, ENROLL_PORT = 1514, 1515
-OWN_HOME = "/opt/garrison-agent"
+OWN_HOME = "/var/lib/garrison-agent"
+_OWN_INSTALL = {
+    "deb": ("sudo apt-get update", "sudo apt-get install -y ./garrison-common_*.deb ./garrison-agent_*.deb"),
+    "rpm": (
+        "sudo dnf install -y python3.12",
+        "sudo python3.12 -m venv /usr/lib/garrison",
+        "sudo /usr/lib/garrison/bin/pip install ./garrison-*.whl",
+        "sudo ln -sf /usr/lib/garrison/bin/garrison /usr/bin/garrison",
+        f"sudo useradd --system --user-group --home-dir {OWN_HOME} --shell /usr/sbin/nologin garrison-agent",
+        f"sudo install -d -o garrison-agent -g garrison-agent -m 750 {OWN_HOME}",
+        "sudo install -m 644 ./garrison-agent.service /etc/systemd/system/",
+    ),
+}
+"""There is no RPM package, so these commands give the wheel the places, the user and the unit of the Debian package."""
 AUTHORITY = "manager-ca.pem"
 """The file name of the trusted certificates below an agent's home. It is written before the agent starts."""
 WINDOWS_HOME = r"C:\Program Files (x86)\ossec-agent"
@@ -189,22 +202,21 @@ def _key(options: EnrollmentOptions) -> str:
 
 
 def _garrison_agent(options: EnrollmentOptions) -> list[EnrollmentStep]:
-    """The commands for our own agent. Its home keeps the password for `agent-auth`."""
+    """The commands of docs/install.md. The service enrolls at its first start, and starts at each boot."""
     words = ["sudo garrison init agent --home", OWN_HOME]
     words += [f"--manager {posix(_host_port(address, options.agent_port))}" for address in options.addresses]
-    words += ["--name", posix(options.name)] if options.name else []
-    words += ["--password", posix(options.password)] if options.password is not None else []
+    words += [f"--enroll-port {options.enroll_port}"] if options.enroll_port != ENROLL_PORT else []
+    words += [f"--name={posix(options.name)}"] if options.name else []
+    words += [f"--group={posix(options.group)}"] if options.group else []
     words += [f"--manager-ca etc/{AUTHORITY}"] if options.trusted else []
-    enroll = [f"sudo {OWN_HOME}/bin/agent-auth -m", posix(options.address), f"-p {options.enroll_port}"]
-    enroll += ["-A", posix(options.name)] if options.name else []
-    enroll += ["-G", posix(options.group)] if options.group else []
-    authority = f"{OWN_HOME}/etc/{AUTHORITY}"
-    enroll += [f"-v {authority}"] if options.trusted else []
+    if options.password is not None:  # other users of the host can read the arguments of a program
+        words = [f"printf '%s\\n' {posix(options.password)} |", *words, "--password-file -"]
+    trust = _written(options.trusted, f"{OWN_HOME}/etc/{AUTHORITY}")
     return [
-        EnrollmentStep("install", "sh", " ".join(words)),
-        *([EnrollmentStep("trust", "sh", _written(options.trusted, authority))] if options.trusted else []),
-        EnrollmentStep("enroll", "sh", " ".join(enroll)),
-        EnrollmentStep("start", "sh", f"sudo {OWN_HOME}/bin/garrison-control start"),
+        EnrollmentStep("install", "sh", " &&\n".join(_OWN_INSTALL[options.system])),
+        EnrollmentStep("enroll", "sh", " ".join(words)),
+        *([EnrollmentStep("trust", "sh", trust)] if options.trusted else []),
+        EnrollmentStep("start", "sh", "sudo systemctl enable --now garrison-agent"),
     ]
 
 

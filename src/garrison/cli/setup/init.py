@@ -145,6 +145,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="report inventory, file changes and configuration checks (default: yes, unless --log or --no-log is given)",
     )
     agent.add_argument(
+        "--group", help="its groups at enrollment, with commas between them (default: default)"
+    )
+    agent.add_argument(
         "--enroll-manager",
         metavar="ADDRESS",
         help="manager that enrolls the agent (default: those of --manager)",
@@ -343,6 +346,7 @@ def _agent_text(arguments: argparse.Namespace) -> str:
             servers=tuple(_server(word) for word in arguments.manager),
             name=arguments.name,
             logs=_logs(arguments),
+            groups=arguments.group,
             enroll_manager=arguments.enroll_manager,
             enroll_port=arguments.enroll_port,
             manager_ca=arguments.manager_ca,

@@ -75,7 +75,7 @@ async def _severe_rules(visit: Visit) -> dict[str, Any]:
         level = rules[:MAX_ROWS][-1].level
         rules = ranked_rules(counted := await count(level))
     rules = rules[:MAX_ROWS]
-    by_agent = (
+    by_agent: dict[str, Any] = (
         await count(level, ",agent.id", query_for(rules)) if rules else {"groups": [], "has_more": False}
     )
     agents = Counter(tuple(group["values"][:2]) for group in by_agent["groups"])
