@@ -354,7 +354,7 @@ class HistoryBucketConfig:
 class FeedsConfig:
     """`<feeds>` (ours): a node with a `url` fetches the vulnerability feed for the cluster."""
 
-    url: str = ""
+    url: str = field(default="", repr=False)
     signer: str = ""
     proxy: str = ""
     proxy_credentials: str = field(default="", repr=False)

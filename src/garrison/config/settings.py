@@ -28,6 +28,7 @@ MAX_VALUE = 2_000
 MAX_PATH = 500
 """Characters of a name. Half as many may cut two names to the same text; twice as many make the answer larger."""
 ROOT = "ossec_config"
+MASK = "*****"
 
 MERGED_SECTIONS = frozenset({"global", "alerts", "ruleset", "rule_test", "cluster", "labels"})
 """Sections whose blocks count as one; the last value of an option counts."""
@@ -46,8 +47,16 @@ SHOWN_SECTIONS = frozenset(
 
 _OPTION = re.compile(r"\s*([a-z_]{1,40}\.[a-z0-9_]{1,80})\s*=\s*(.*?)\s*")
 _SECRET_NAME = re.compile(
-    r"(?:.*[_-])?(?:key|password|passwd|pass|passphrase|secret|secret_value|apikey|token|hook_url|credentials)"
+    r"(?:.*[_-])?(?:key|password|passwd|pass|passphrase|secret|secret_value|apikey|token|hook_url|credentials"
+    r"|authorization|headers?|connection_string)"
     r"|options"  # free text for an integration script, where sites keep tokens
+)
+_IN_WORD = r'(?:(?!-->)[^\s"<])'
+_URL = re.compile(rf"://({_IN_WORD}+)")
+_SECRET_WORD = "(?:password|passwd|secret|token|api.?key|credentials?)"
+_SECRET_ARGUMENT = re.compile(
+    rf"((?:\b(?:Bearer|Basic) |-(?:u|-user) (?=\S{{1,200}}:)|{_SECRET_WORD}(?:=|: ?)|-{_SECRET_WORD} )[\"']?){_IN_WORD}+",
+    re.IGNORECASE,
 )
 _NO_SECRETS = frozenset({"use_password", "ssl_manager_key"})
 """A flag and a path, which are no secrets in spite of their names."""
@@ -68,6 +77,25 @@ def is_secret(path: str) -> bool:
         name = name.rsplit("@", 1)[-1]
         return name != "key" and _SECRET_NAME.fullmatch(name) is not None
     return name not in _NO_SECRETS and _SECRET_NAME.fullmatch(name) is not None
+
+
+def without_secrets(text: str) -> str:
+    """`text` with MASK for the login, path and query of each URL, and for secrets in the words of a command."""
+    return _SECRET_ARGUMENT.sub(lambda argument: argument[1] + MASK, _URL.sub(_masked_url, text))
+
+
+def _masked_url(url: re.Match[str]) -> str:
+    """An `@` behind a slash may end a password or stand in a path, so no part of such a URL is shown."""
+    login, at, place = url[1].rpartition("@")
+    if re.search(r"[/?#]", login):
+        return f"://{MASK}"
+    host, *rest = re.split(r"[/?#]", place, maxsplit=1)
+    return f"://{MASK * bool(at)}{at}{host}{f'/{MASK}' if any(rest) else '/' * len(rest)}"
+
+
+def shown_value(name: str, text: str) -> str:
+    """The value of an option or attribute for users who may not change it."""
+    return MASK if text.strip() and is_secret(name) else without_secrets(text)
 
 
 def is_shown(path: str) -> bool:

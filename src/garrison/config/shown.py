@@ -14,11 +14,10 @@ from typing import Any
 from garrison.config.internal import TABLE
 from garrison.config.model import ManagerConfig, RemoteConfig, ResponseConfig
 from garrison.config.outputs.mail import DailyReportConfig
-from garrison.config.settings import is_secret
+from garrison.config.settings import MASK, is_secret, without_secrets
 from garrison.config.stock_options import with_stock
 from garrison.ground.errors import Refused
 
-MASK = "*****"
 _UNLISTED = "192.0.2.1"
 _UNIT = re.compile(r"(?:_s|_min|_)$")
 _STOCK_LEVEL = 8
@@ -170,4 +169,4 @@ def plain(value: Any, way: str) -> Any:
         }
     if isinstance(value, list | tuple | set | frozenset):
         return [plain(each, way) for each in value]
-    return value if isinstance(value, int | float | str) else str(value)
+    return value if isinstance(value, int | float) else without_secrets(str(value))

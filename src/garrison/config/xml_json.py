@@ -11,10 +11,8 @@ import re
 from collections.abc import Iterable
 from typing import Any
 
-from garrison.config.settings import is_secret
+from garrison.config.settings import shown_value, without_secrets
 from garrison.config.xml import XmlElement
-
-MASK = "*****"
 
 MANY = frozenset(
     "localfile command active-response remote syslog_output email_alerts integration output reports socket".split()
@@ -39,14 +37,19 @@ def _label(element: XmlElement) -> dict[str, str]:
     return {**element.attributes, "value": element.text}
 
 
+def shown_attributes(element: XmlElement) -> dict[str, str]:
+    """The attributes with their secrets masked."""
+    return {name: shown_value(f"@{name}", value) for name, value in element.attributes.items()}
+
+
 def _members(element: XmlElement, way: str, *, shows_secrets: bool) -> Any:
+    attributes = dict(element.attributes) if shows_secrets else shown_attributes(element)
     if not element.children:
-        is_masked = element.text and not shows_secrets and is_secret(f"{way}/{element.name}")
-        text = MASK if is_masked else element.text
+        text = element.text if shows_secrets else shown_value(f"{way}/{element.name}", element.text)
         if element.name == "query":
             text = text.replace("\\<", "<")
-        return {**element.attributes, "item": text} if element.attributes else text
-    found: dict[str, Any] = dict(element.attributes)
+        return {**attributes, "item": text} if attributes else text
+    found: dict[str, Any] = attributes
     for child in element.children:
         value = _members(child, way, shows_secrets=shows_secrets)
         before = found.get(child.name)
@@ -92,13 +95,11 @@ def agent_blocks(root: XmlElement) -> list[dict[str, Any]]:
 _LEAF = re.compile(r"<([A-Za-z_][\w.-]{0,80})([^<>]{0,500})>([^<]*)</\1\s*>")
 
 
+_ATTRIBUTE = re.compile(r'(?<=\s)([\w.-]{1,80})(\s*=\s*)"([^"<]*)"')
+
+
 def masked(text: str) -> str:
-    """The text of a configuration with the contents of secret elements masked."""
-
-    def mask(found: re.Match[str]) -> str:
-        name, attributes, content = found.groups()
-        if not content.strip() or not is_secret(name):
-            return found.group()
-        return f"<{name}{attributes}>{MASK}</{name}>"
-
-    return _LEAF.sub(mask, text)
+    """The text of a configuration with its secrets masked, also in comments."""
+    text = _LEAF.sub(lambda leaf: f"<{leaf[1]}{leaf[2]}>{shown_value(leaf[1], leaf[3])}</{leaf[1]}>", text)
+    text = _ATTRIBUTE.sub(lambda pair: f'{pair[1]}{pair[2]}"{shown_value(f"@{pair[1]}", pair[3])}"', text)
+    return without_secrets(text)

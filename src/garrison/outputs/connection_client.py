@@ -10,7 +10,7 @@ import traceback
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
 
-from garrison.config.xml_json import MASK
+from garrison.config.settings import MASK
 from garrison.ground.errors import GarrisonError
 from garrison.ground.log import printable
 from garrison.outputs.alert import OutgoingAlert

@@ -7,6 +7,7 @@ import ssl
 
 import httpx
 
+from garrison.config.settings import without_secrets
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
 from garrison.vulnerabilities.feeds.model import FeedError
 from garrison.vulnerabilities.questions import PIECE_BYTES, ImportFeed
@@ -34,6 +35,6 @@ async def fetch_feed(deps: VulnerabilityDependencies) -> None:
                 await asyncio.to_thread(deps.folder.append, upload, piece)
         await deps.run_noted(ImportFeed(upload, config.signer), "feed fetch")
     except (httpx.HTTPError, httpx.InvalidURL, TimeoutError) as error:
-        raise FeedError(str(error) or type(error).__name__) from error
+        raise FeedError(without_secrets(str(error)) or type(error).__name__) from error
     finally:
         deps.folder.upload(upload).unlink(missing_ok=True)

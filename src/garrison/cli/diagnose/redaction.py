@@ -15,9 +15,8 @@ from typing import Any
 from urllib.parse import quote
 
 from garrison.config.outputs.options import MIN_TOKEN_CHARS, secrets_of
-from garrison.config.settings import is_secret
+from garrison.config.settings import MASK, is_secret
 from garrison.config.xml import XmlElement
-from garrison.config.xml_json import MASK
 
 PLAIN_OPTIONS = frozenset(
     """address agent_name alert_format allowed-ips bind_addr ciphers config-profile connection crypto_method

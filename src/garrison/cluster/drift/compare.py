@@ -20,7 +20,7 @@ from msgspec import Meta
 
 from garrison.cluster.settings.versions import VersionNumber
 from garrison.config.pushed import AUTH_OPTIONS, SECTIONS
-from garrison.config.settings import MAX_SETTINGS, Setting, is_shown
+from garrison.config.settings import MAX_SETTINGS, Setting, is_shown, without_secrets
 from garrison.ground.questions import text_limit
 
 SECRET = "(secret)"
@@ -136,7 +136,7 @@ def masked(settings: Sequence[Setting], nonce: bytes) -> tuple[Setting, ...]:
     """Return the settings for other nodes, with an HMAC in place of each secret value."""
     return tuple(
         each
-        if is_shown(each.path)
+        if is_shown(each.path) and without_secrets(each.value) == each.value
         else Setting(path=each.path, value=hmac_of(each.value, nonce), line=each.line)
         for each in settings
     )

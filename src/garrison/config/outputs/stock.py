@@ -12,6 +12,7 @@ from garrison.config.outputs.model import OutputConfig, TlsConfig
 from garrison.config.outputs.options import SCHEMAS, http_url, output_of, read_filter, read_tls, require
 from garrison.config.sections.checks import file_name_check, host_check
 from garrison.config.sections.reading import Section
+from garrison.config.settings import without_secrets
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -107,7 +108,7 @@ class IndexerConfig:
 
     @property
     def target(self) -> str:
-        return ", ".join(self.hosts)
+        return ", ".join(map(without_secrets, self.hosts))
 
 
 def read_indexer(section: Section) -> OutputConfig | None:

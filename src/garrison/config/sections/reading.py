@@ -13,6 +13,7 @@ import re
 from collections.abc import Callable, Iterable
 from typing import TypeVar
 
+from garrison.config.settings import without_secrets
 from garrison.config.xml import XmlElement
 from garrison.ground.errors import Fault
 from garrison.ground.log import printable
@@ -194,7 +195,7 @@ class Section:
 
     def wrong(self, element: XmlElement, expected: str) -> None:
         """Add an error about the value of `element`; `expected` describes valid values."""
-        shown = printable(element.text, _SHOWN_CHARS)
+        shown = printable(without_secrets(element.text), _SHOWN_CHARS)
         found = f"invalid value for element '{element.name}': '{shown}'"
         self.faults.add(element.line, found, f"expected {expected}")
 

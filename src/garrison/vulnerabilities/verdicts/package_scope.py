@@ -1,0 +1,65 @@
+"""The packages that a purl names: those of one type, and of one vendor, release and architecture if it gives them. Pure.
+
+    pkg:deb/debian/curl?arch=amd64&distro=debian-12
+
+Source: github.com/package-url/purl-spec. It leaves the form of `distro` open, so codenames and numbers both count.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import lru_cache
+from typing import NamedTuple
+
+from garrison.vulnerabilities.feeds.model import CODENAMES, format_of
+from garrison.vulnerabilities.verdicts.subject import release_of
+
+_VENDORS = {"alma": "almalinux", "rockylinux": "rocky", "rocky-linux": "rocky", "opensuse": "opensuse-leap"}
+
+
+class PackageScope(NamedTuple):
+    """Empty members mean all. `vendor` and `release` have the names of the feed, such as `redhat` and `redhat:9`."""
+
+    name: str
+    format: str = ""
+    vendor: str = ""
+    release: str = ""
+    architecture: str = ""
+
+    def covers(self, release: str, architecture: str) -> bool:
+        """Return True if a package of this name on such a host is meant."""
+        return (
+            self.format in ("", format_of(release))
+            and self.vendor in ("", release.partition(":")[0])
+            and self.release in ("", release)
+            and self.architecture in ("", architecture)
+        )
+
+
+@lru_cache(maxsize=16_384)
+def scope_of(package: str) -> PackageScope:
+    """Return the scope of a plain name, or of the purl of a deb, rpm or apk package. Raises ValueError."""
+    if not package.startswith("pkg:"):
+        return PackageScope(package)
+    from packageurl import PackageURL
+
+    purl = PackageURL.from_string(package).to_dict()
+    if purl["type"] not in ("deb", "rpm", "apk"):
+        raise ValueError(f"only deb, rpm and apk packages are judged, not {purl['type']}")
+    qualifiers, namespace = purl["qualifiers"] or {}, (purl["namespace"] or "").lower()
+    distro, architecture = qualifiers.get("distro", "").lower(), qualifiers.get("arch", "")
+    if namespace == "opensuse" and "tumbleweed" in distro:
+        namespace, distro = "opensuse-tumbleweed", ""
+    vendor = release_of(_VENDORS.get(namespace, namespace), "").partition(":")[0]
+    release = _release(vendor, distro) if distro else ""
+    return PackageScope(
+        purl["name"], purl["type"], vendor, release, "" if architecture in ("src", "source") else architecture
+    )
+
+
+def _release(vendor: str, distro: str) -> str:
+    codenames = CODENAMES.get(vendor, {})
+    number = next((codenames[word] for word in re.split(r"[/-]", distro) if word in codenames), distro)
+    if not vendor or (release := release_of(vendor, number.removeprefix(f"{vendor}-"))).endswith(":"):
+        raise ValueError(f"the release {distro[:40]!r} is unknown")
+    return release
