@@ -289,3 +289,107 @@ def test_a_restore_keeps_the_present_feed_without_a_conflict(tmp_path: Path) -> 
 def test_a_folder_is_no_feed(tmp_path: Path) -> None:
     with pytest.raises(FeedError, match=f"{tmp_path.name} is not a feed"):
         FeedFile(tmp_path)
+
+
+def vex(status: str, version: str, distro: str = "jammy") -> dict[str, Any]:
+    product = {"@id": f"pkg:deb/ubuntu/curl@{version}?arch=source&distro={distro}"}
+    return {"statements": [{"vulnerability": {"name": A}, "status": status, "products": [product]}]}
+
+
+def osv(name: str, ecosystem: str, fixed: str, **more: Any) -> dict[str, Any]:
+    events = [{"introduced": "0"}, *([{"fixed": fixed}] if fixed else [])]
+    package = {"package": {"ecosystem": ecosystem, "name": "curl"}, "ranges": [{"events": events}]}
+    return {"id": name, "affected": [package], **more}
+
+
+def verdicts(feed: Path, system: str, *versions: str, **more: str) -> list[str]:
+    return [judged(feed, "curl", version, system, **more).partition(":")[0] for version in versions]
+
+
+@pytest.mark.parametrize(
+    ("more", "expected"),
+    [
+        ({}, ["no data", "no data", "fixed"]),
+        ({"ubuntu/osv.json": osv(f"UBUNTU-{A}", "Ubuntu:22.04:LTS", "1-14")}, ["affected", "fixed", "fixed"]),
+        (
+            {"ubuntu/osv.json": osv("USN-1-1", "Ubuntu:22.04:LTS", "1-14", related=[A])},
+            ["affected", "fixed", "fixed"],
+        ),
+    ],
+)
+def test_the_fixed_version_of_ubuntus_vex_is_only_an_upper_bound(
+    tmp_path: Path, more: dict[str, Any], expected: list[str]
+) -> None:
+    feed = make_feed(tmp_path, {"ubuntu/vex.json": vex("fixed", "1-24"), **more}, warnings=(warned := []))
+    assert verdicts(feed, "ubuntu 22.04", "1-10", "1-20", "1-24") == expected
+    assert [A in line and "only VEX" in line for line in warned] == ([] if more else [True])
+
+
+def test_a_vex_fix_of_ubuntu_pro_leaves_the_main_channel_affected(tmp_path: Path) -> None:
+    files = {
+        "ubuntu/a.json": vex("fixed", "1-2+esm9", "esm-infra/jammy"),
+        "ubuntu/b.json": vex("affected", "1-2"),
+    }
+    feed = make_feed(tmp_path, files, warnings=[])
+    assert verdicts(feed, "ubuntu 22.04", "1-2", "1-2+esm3", "1-2+esm9") == ["affected", "no data", "fixed"]
+
+
+@pytest.mark.parametrize(
+    ("fixed", "details", "expected"),
+    [
+        ("1-2", "An overflow.", ["affected", "fixed"]),
+        ("", "An overflow.", ["no data"] * 2),
+        ("1-2", "** REJECT ** No.", ["no data"] * 2),
+    ],
+)
+def test_a_withdrawn_record_of_ubuntu_keeps_its_true_fixes(
+    tmp_path: Path, fixed: str, details: str, expected: list[str]
+) -> None:
+    record = osv(f"UBUNTU-{A}", "Ubuntu:22.04:LTS", fixed, withdrawn="2025-07-18T00:00:00Z", details=details)
+    feed = make_feed(
+        tmp_path,
+        {"ubuntu/a.json": record, "ubuntu/b.json": osv(f"UBUNTU-{B}", "Ubuntu:22.04:LTS", "")},
+        warnings=[],
+    )
+    assert verdicts(feed, "ubuntu 22.04", "1-1", "1-2") == expected
+
+
+@pytest.mark.parametrize(
+    ("details", "verdict"),
+    [
+        (f"* curl: overflow ({A})", "affected"),
+        (f"This fixes {A}.", "affected"),
+        (f"* curl: a bypass of {A} ({B})", "no data"),
+    ],
+)
+def test_the_text_of_a_rocky_record_names_its_cves(tmp_path: Path, details: str, verdict: str) -> None:
+    feed = make_feed(
+        tmp_path, {"rocky/a.json": osv("RLSA-2026:1", "Rocky Linux:9", "0:1-2.el9", details=details)}
+    )
+    assert verdicts(feed, "rocky 9", "1-1.el9", vendor="Rocky") == [verdict]
+
+
+def test_the_build_names_what_it_could_not_use(tmp_path: Path) -> None:
+    debian = tracker(curl={A: "1-2"})
+    debian["curl"][A]["releases"] |= {name: {"status": "open"} for name in ("sid", "unheard")}
+    rocky = [
+        osv("RLSA-2026:3", "Rocky Linux:9", "1-2", related=[A]),
+        osv("RLSA-2026:1", "Rocky Linux:9", "1-2"),
+        osv("RLSA-2026:2", "Rocky Next", "1-2", related=[A]),
+        {"other": 1},
+    ]
+    files = {
+        "debian/a.json": debian,
+        "rocky/a.jsonl": "\n".join(map(json.dumps, rocky)).encode(),
+        "ubuntu/a.jsonl": "\n".join(
+            json.dumps(vex("affected", "1", name)) for name in ("jammy", "zany", "zany")
+        ).encode(),
+    }
+    make_feed(tmp_path, files, warnings=(warned := []))
+    assert [(*line.split()[:2], line.rpartition(": ")[2]) for line in warned] == [
+        ("debian:", "1", "unheard"),
+        ("rocky:", "1", f"{tmp_path}/rocky/a.jsonl:4"),
+        ("rocky:", "1", "RLSA-2026:1"),
+        ("rocky:", "1", "Rocky Next"),
+        ("ubuntu:", "2", "zany"),
+    ]

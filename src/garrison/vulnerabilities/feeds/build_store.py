@@ -27,6 +27,7 @@ from garrison.vulnerabilities.feeds.file_store import (
 )
 from garrison.vulnerabilities.feeds.model import (
     SOURCES,
+    VEX_RECORD,
     AdvisoryStatement,
     CveDetails,
     FeedError,
@@ -35,6 +36,7 @@ from garrison.vulnerabilities.feeds.model import (
     PackageStatement,
     SourceRecord,
     SourceSummary,
+    UnusedEntry,
     family_of,
     format_of,
 )
@@ -44,6 +46,9 @@ from garrison.wire.package_versions import UnorderedVersion, version_key
 MAX_STATEMENTS = 100_000
 """For one package of one release. Halved, a kernel with many update channels may not be judged. Doubled, its block
 is too large."""
+
+MAX_EXAMPLES = 8
+"""Examples in a warning about unused entries. The warning counts all."""
 
 _MALFORMED = (LookupError, TypeError, AttributeError, ValueError, RecursionError, msgspec.MsgspecError)
 """The readers take the documented form for granted. A record of another form raises one of these."""
@@ -61,7 +66,8 @@ def build_feed(
     warn: Callable[[str], None],
     names: Sequence[str] = SOURCES,
 ) -> FeedSummary:
-    """Write the feed and return its summary. `warn` gets a line for each file, record or package that is left out.
+    """Write the feed and return its summary. `warn` gets a line for each file, record or package that is left out,
+    and one for each kind of entries that a source has in vain.
 
     Raises FeedError for a damaged file or a folder without records. An existing file at `out` then stays as it is.
     """
@@ -92,6 +98,8 @@ class _FactSorter:
         self._warn = warn
         self._origins: dict[tuple[str, str], Counter[str]] = defaultdict(Counter)
         self._cves: set[str] = set()
+        self._unused: dict[str, Counter[str]] = defaultdict(Counter)
+        self._inexact: Counter[str] = Counter()
         database.executescript("""
             PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;
             CREATE TABLE statements (release, package, body);
@@ -106,19 +114,29 @@ class _FactSorter:
             for place, records in read_file(name, path):
                 try:
                     for record in records:
-                        days[(record.changed or undated) if self._add(name, place, record) else None] += 1
+                        if (is_sound := self._add(name, place, record)) is not None:
+                            days[(record.changed or undated) if is_sound else None] += 1
                 except _MALFORMED as error:
                     raise FeedError(f"{place} does not have the form of its source: {error!r}") from error
             if days.total() == before:
                 self._warn(f"{path} is not used: it has no record in a format that feeds are built from")
+        for reason, examples in sorted(self._unused.items()):
+            self._warn(
+                f"{name}: {examples.total()} entries are not used, because {reason}: {_some(examples)}"
+            )
+        self._unused.clear()
         skipped = days.pop(None, 0)
         return SourceSummary(name, max(filter(None, days), default=date.min), days.total(), skipped)
 
-    def _add(self, source: str, place: str, record: SourceRecord) -> bool:
-        statements, details = [], []
+    def _add(self, source: str, place: str, record: SourceRecord) -> bool | None:
+        """Return False for a malformed record, and None for one that has only unused entries."""
+        statements, details, kinds = [], [], set()
         try:
             for fact in record.facts:
-                if isinstance(fact, PackageStatement):
+                kinds.add(type(fact))
+                if isinstance(fact, UnusedEntry):
+                    self._unused[fact.reason][str(fact.example)[:200]] += 1
+                elif isinstance(fact, PackageStatement):
                     _decode_statement(body := _encode(fact.statement))
                     statements.append((fact.release, str(fact.package), body))
                 elif isinstance(fact, PackageOrigin):
@@ -131,7 +149,7 @@ class _FactSorter:
             return False
         self._database.executemany("INSERT INTO statements VALUES (?, ?, ?)", statements)
         self._database.executemany("INSERT INTO details VALUES (?, ?, ?, ?)", details)
-        return True
+        return None if kinds == {UnusedEntry} else True
 
     def write(self, writer: FeedWriter, summary: FeedSummary) -> FeedContents:
         indexes = {}
@@ -147,6 +165,11 @@ class _FactSorter:
                     self._warn(f"{package} of {release} cannot be judged: {error}")
                     index[package] = IndexEntry(None, ALWAYS)
             indexes[release] = writer.add(index)
+        if self._inexact:
+            self._warn(
+                f"ubuntu: {self._inexact.total()} fixes give no verdict about older versions, because only VEX has them."
+                f" Add the OSV records of: {_some(self._inexact)}"
+            )
         families: dict[str, dict[str, str]] = defaultdict(dict)
         for (family, binary), sources in sorted(self._origins.items()):
             if binary not in sources:
@@ -162,6 +185,10 @@ class _FactSorter:
             (_keyed(package_format, _decode_statement(body)) for body in set(bodies)), key=astuple
         )
         self._cves.update(each.cve for each in statements)
+        bounded = {each.cve for each in statements if each.is_upper_bound}
+        if bounded:
+            exact = (each.cve for each in statements if not each.record.startswith(VEX_RECORD))
+            self._inexact.update(bounded.difference(exact))
         safe_from = max(ALWAYS if each.state == "open" else each.key for each in statements)
         return IndexEntry(writer.add(statements), safe_from)
 
@@ -176,6 +203,14 @@ class _FactSorter:
                 ]
                 shards[shard_of(cve)][cve] = CveDetails(*known)
         return {name: writer.add(shard) for name, shard in shards.items()}
+
+
+def _some(examples: Counter[str]) -> str:
+    """Return the most common examples."""
+    names = [name for name, _ in examples.most_common(MAX_EXAMPLES)]
+    return ", ".join(names) + (
+        f" and {len(examples) - len(names)} more" if len(examples) > len(names) else ""
+    )
 
 
 _version_key = lru_cache(maxsize=4096)(version_key)

@@ -23,6 +23,7 @@ from garrison.vulnerabilities.feeds.model import (
     PackageOrigin,
     PackageStatement,
     SourceRecord,
+    UnusedEntry,
     day_of,
     is_module_build,
     severity_of,
@@ -78,10 +79,15 @@ def _facts(document: Document) -> Iterator[Fact]:
     for release, package in builds:
         if len(names := sources[release, package.version]) == 1 and not package.name.startswith(SOURCE_RPM):
             yield PackageOrigin(release, package.name, *names)
+    for name, helper in _helpers(document.get("product_tree", {})):
+        if "cpe" in helper and _platform(name, helper["cpe"]) is None:
+            yield UnusedEntry("they are about products other than the known releases", helper["cpe"])
     for entry in document.get("vulnerabilities", ()):
         if "cve" in entry:
             yield _details(entry)
             yield from _deciding(_statements(document["document"], entry, components))
+        else:
+            yield UnusedEntry("they name no CVE", document["document"]["tracking"]["id"])
 
 
 def _details(entry: Document) -> CveDetails:

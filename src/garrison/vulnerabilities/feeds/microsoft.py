@@ -10,11 +10,13 @@ from collections.abc import Iterator
 
 from garrison.ground.questions import Document
 from garrison.vulnerabilities.feeds.model import (
+    UNKNOWN_RELEASE,
     AdvisoryStatement,
     CveDetails,
     Fact,
     PackageStatement,
     SourceRecord,
+    UnusedEntry,
     day_of,
     title_of,
 )
@@ -69,3 +71,5 @@ def _fix(cve: str, product: str, less_than: str) -> Iterator[Fact]:
         if named and any({build, named[2]} <= builds for builds in ({build}, *_SAME_UPDATES)):
             statement = AdvisoryStatement(cve, "fixed", cve, f"{named[1]}.{build}.{named[3]}")
         yield PackageStatement(windows_release(product, build), WINDOWS, statement)
+    else:
+        yield UnusedEntry(UNKNOWN_RELEASE, f"windows {product}")

@@ -22,6 +22,18 @@ CVE = re.compile(r"CVE-[0-9]{4}-[0-9]{4,12}")
 SOURCE_RPM = "src:"
 """Marks the name of a source rpm. Most rpm advisories name binary packages, and all others name source packages."""
 
+VEX_RECORD = "vex/"
+"""Begins the name of a record of Ubuntu's VEX."""
+
+CODENAMES = {
+    "debian": {"jessie": "8", "stretch": "9", "buster": "10", "bullseye": "11", "bookworm": "12", "trixie": "13",
+               "forky": "14", "duke": "15"},
+    "ubuntu": {"precise": "12.04", "trusty": "14.04", "xenial": "16.04", "bionic": "18.04", "focal": "20.04",
+               "jammy": "22.04", "kinetic": "22.10", "lunar": "23.04", "mantic": "23.10", "noble": "24.04",
+               "oracular": "24.10", "plucky": "25.04", "questing": "25.10", "resolute": "26.04"},
+}  # fmt: skip
+UNKNOWN_RELEASE = "this version of Garrison does not know their release"
+
 Severity = Literal["", "Low", "Medium", "High", "Critical"]
 AdvisoryState = Literal["fixed", "open", "not affected", "unknown"]
 ShortText = Annotated[str, Meta(max_length=400)]
@@ -64,6 +76,11 @@ class AdvisoryStatement(Struct, frozen=True, array_like=True, omit_defaults=True
     key: bytes = b""
     """The sort key of `fixed`."""
 
+    @property
+    def is_upper_bound(self) -> bool:
+        """True if `fixed` only has the fix, which may be older. Ubuntu's VEX names the newest build of a release."""
+        return self.state == "fixed" and self.record.startswith(VEX_RECORD)
+
 
 class CveDetails(Struct, frozen=True, array_like=True, gc=False):
     """The facts about a CVE that are equal for all packages. `kev` is the day on which CISA listed it as exploited."""
@@ -93,7 +110,14 @@ class PackageOrigin(NamedTuple):
     source: str
 
 
-Fact = PackageStatement | PackageOrigin | CveDetails
+class UnusedEntry(NamedTuple):
+    """A part of a source that gives no fact. The build counts each `reason`, and names some examples."""
+
+    reason: str
+    example: str
+
+
+Fact = PackageStatement | PackageOrigin | CveDetails | UnusedEntry
 
 
 class SourceRecord(NamedTuple):

@@ -8,19 +8,19 @@ from packageurl import PackageURL
 
 from garrison.ground.questions import Document
 from garrison.vulnerabilities.feeds.model import (
+    CODENAMES,
     CVE,
+    UNKNOWN_RELEASE,
+    VEX_RECORD,
     AdvisoryState,
     AdvisoryStatement,
     Fact,
     PackageStatement,
     SourceRecord,
+    UnusedEntry,
     day_of,
 )
 
-UBUNTU_RELEASES = {
-    "trusty": "14.04", "xenial": "16.04", "bionic": "18.04", "focal": "20.04", "jammy": "22.04", "noble": "24.04",
-    "oracular": "24.10", "plucky": "25.04", "questing": "25.10", "resolute": "26.04",
-}  # fmt: skip
 _STATES: dict[str, AdvisoryState] = {
     "fixed": "fixed",
     "affected": "open",
@@ -41,15 +41,23 @@ def _facts(statement: Document) -> Iterator[Fact]:
     note = (
         "under investigation" if state == "unknown" else statement.get("justification", "").replace("_", " ")
     )
-    for product in statement["products"] if CVE.fullmatch(cve) else ():
+    if not CVE.fullmatch(cve):
+        yield UnusedEntry("they are VEX statements about a notice, which OSV has too", cve)
+        return
+    for product in statement["products"]:
         if "arch=source" not in product["@id"]:
             continue
         package = PackageURL.from_string(product["@id"]).to_dict()
         pocket = package["qualifiers"].get("distro", "")  # such as jammy, esm-apps/jammy or trusty/esm
         branch = "fips" if "fips" in pocket else "pro" if "/" in pocket else ""
         fixed = (package["version"] or "") if state == "fixed" else ""
-        # The OSV record has the same fixes and open states, and the priority too.
+        # The OSV record has the exact fixes, the same open states, and the priority too.
         is_fallback = state in ("fixed", "open")
-        said = AdvisoryStatement(cve, state, f"vex/{cve}", fixed, "", note, branch, is_fallback=is_fallback)
-        for codename in UBUNTU_RELEASES.keys() & pocket.split("/"):
-            yield PackageStatement(f"ubuntu:{UBUNTU_RELEASES[codename]}", package["name"], said)
+        said = AdvisoryStatement(
+            cve, state, VEX_RECORD + cve, fixed, "", note, branch, is_fallback=is_fallback
+        )
+        numbers = [CODENAMES["ubuntu"][word] for word in pocket.split("/") if word in CODENAMES["ubuntu"]]
+        if numbers:
+            yield PackageStatement(f"ubuntu:{numbers[0]}", package["name"], said)
+        else:
+            yield UnusedEntry(UNKNOWN_RELEASE, pocket)

@@ -8,10 +8,13 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from garrison.ground.questions import Document
 from garrison.vulnerabilities.feeds.model import (
     CVE,
     SOURCE_RPM,
+    UNKNOWN_RELEASE,
     AdvisoryState,
     AdvisoryStatement,
     CveDetails,
@@ -20,6 +23,7 @@ from garrison.vulnerabilities.feeds.model import (
     PackageStatement,
     Severity,
     SourceRecord,
+    UnusedEntry,
     day_of,
     is_module_build,
     severity_of,
@@ -29,12 +33,30 @@ from garrison.vulnerabilities.feeds.scores import base_score
 
 _UBUNTU = re.compile(r"Ubuntu:(.*?)(\d\d\.\d\d).*")
 _ENTERPRISE = re.compile(r"(AlmaLinux|Rocky)(?: Linux)?:(\d+)")
+_REJECTED = re.compile(r"\W*reject", re.IGNORECASE)
+_LISTED_CVES = re.compile(rf"\((?:{CVE.pattern}[, ]*)+\)")
 
 
 def read_osv(document: Document) -> Iterator[SourceRecord]:
-    """Yield the record, unless it is withdrawn or describes a live patch, whose version no agent reports."""
-    if not document.get("withdrawn") and not document["id"].startswith("LSN-"):
-        yield SourceRecord(day_of(document.get("modified") or document.get("published")), _facts(document))
+    """Yield the record. No agent reports the version of a live patch."""
+    name, facts = document["id"], _facts(document)
+    if name.startswith("LSN-"):
+        facts = iter([UnusedEntry("they describe live patches", name)])
+    elif document.get("withdrawn"):
+        facts = _remaining_facts(document)
+    yield SourceRecord(day_of(document.get("modified") or document.get("published")), facts)
+
+
+def _remaining_facts(record: Document) -> Iterator[Fact]:
+    """Ubuntu also withdraws the record of a valid CVE, whose fixes stay true. Any other record overrides them."""
+    is_valid = record["id"].startswith("UBUNTU-CVE-") and not _REJECTED.match(record.get("details", ""))
+    facts = list(_facts(record)) if is_valid else []
+    fixes = [fact for fact in facts if isinstance(fact, PackageStatement) and fact.statement.state == "fixed"]
+    if not fixes:
+        yield UnusedEntry("they are withdrawn", record["id"])
+        return
+    yield from (fact for fact in facts if not isinstance(fact, PackageStatement))
+    yield from (fix._replace(statement=replace(fix.statement, is_fallback=True)) for fix in fixes)
 
 
 def _facts(record: Document) -> Iterator[Fact]:
@@ -52,16 +74,20 @@ def _facts(record: Document) -> Iterator[Fact]:
             yield from _ubuntu_facts(record, affected, cves, f"ubuntu:{found[2]}", branch)
         elif found := _ENTERPRISE.fullmatch(ecosystem):
             yield from _enterprise_facts(record, affected, cves, f"{found[1].lower()}:{found[2]}")
+        elif not ecosystem.startswith(("Debian", "Alpine")):
+            yield UnusedEntry(UNKNOWN_RELEASE, ecosystem)
+    if not cves and not record["id"].startswith(("DSA-", "DLA-")):
+        yield UnusedEntry("they name no CVE", record["id"])
     if record["id"].startswith("ALSA-"):
         yield from _origins(record)
 
 
 def _cves(record: Document) -> list[str]:
-    """The publishers disagree about the member that names the CVEs. Some records have them only in their links."""
+    """The publishers disagree about the member that names the CVEs. Some have them only in links or text."""
     links = [each["url"] for each in record.get("references") or ()]
     if record["id"].startswith("ALSA-"):  # `related` may lack some of the CVEs that the advisory links to
         named = [each for member in ("upstream", "aliases", "related") for each in record.get(member) or ()]
-        return sorted(set(CVE.findall(" ".join(named + links))))
+        return sorted(set(CVE.findall(" ".join(named + links)))) or _cves_in_text(record)
     for names in (
         [record["id"]],
         record.get("upstream"),
@@ -71,7 +97,13 @@ def _cves(record: Document) -> list[str]:
     ):
         if cves := CVE.findall(" ".join(names or ())):
             return sorted(set(cves))
-    return []
+    return _cves_in_text(record)
+
+
+def _cves_in_text(record: Document) -> list[str]:
+    """An advisory ends the title of each fix with its CVE in brackets. A title may mention another CVE."""
+    text = f"{record.get('summary') or ''} {record.get('details') or ''}"
+    return sorted(set(CVE.findall(" ".join(_LISTED_CVES.findall(text)) or text)))
 
 
 def _ranges(affected: Document) -> Iterator[tuple[AdvisoryState, str, str]]:

@@ -23,7 +23,7 @@ from typing import IO, Any
 import orjson
 
 from garrison.vulnerabilities.feeds import csaf, microsoft, openvex, osv, scores, trackers
-from garrison.vulnerabilities.feeds.model import FeedError, SourceRecord
+from garrison.vulnerabilities.feeds.model import FeedError, SourceRecord, UnusedEntry
 
 MAX_DOCUMENT_BYTES = 512 * 1024 * 1024
 """Halved, the largest kernel documents may not fit in future. Doubled, a broken source takes gigabytes of memory."""
@@ -112,5 +112,5 @@ def _records(source: str, place: str, text: bytes) -> Iterable[SourceRecord]:
         case "debian", {}:
             reader = trackers.read_debian
         case _:
-            return ()
+            return [SourceRecord(None, [UnusedEntry("their format is unknown", place)])]
     return reader(document)

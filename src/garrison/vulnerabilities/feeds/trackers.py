@@ -9,26 +9,19 @@ from collections.abc import Iterator
 
 from garrison.ground.questions import Document
 from garrison.vulnerabilities.feeds.model import (
+    CODENAMES,
     CVE,
+    UNKNOWN_RELEASE,
     AdvisoryStatement,
     CveDetails,
     Fact,
     PackageOrigin,
     PackageStatement,
     SourceRecord,
+    UnusedEntry,
     severity_of,
     title_of,
 )
-
-DEBIAN_RELEASES = {
-    "stretch": 9,
-    "buster": 10,
-    "bullseye": 11,
-    "bookworm": 12,
-    "trixie": 13,
-    "forky": 14,
-    "duke": 15,
-}
 
 
 def read_debian(document: Document) -> Iterator[SourceRecord]:
@@ -37,15 +30,19 @@ def read_debian(document: Document) -> Iterator[SourceRecord]:
         for cve, entry in entries.items():
             if CVE.fullmatch(cve):
                 yield SourceRecord(None, _debian_facts(package, cve, entry))
+            else:
+                yield SourceRecord(None, [UnusedEntry("they name no CVE", cve)])
 
 
 def _debian_facts(package: str, cve: str, entry: Document) -> Iterator[Fact]:
     if description := entry.get("description"):
         yield CveDetails(cve, title_of(description))
     for codename, state in entry["releases"].items():
-        if number := DEBIAN_RELEASES.get(codename):
+        if number := CODENAMES["debian"].get(codename):
             statement = _debian_statement(cve, f"{package}/{cve}/{codename}", state)
             yield PackageStatement(f"debian:{number}", package, statement)
+        elif codename != "sid":  # it has no number, so no host reports it
+            yield UnusedEntry(UNKNOWN_RELEASE, codename)
 
 
 def _debian_statement(cve: str, record: str, state: Document) -> AdvisoryStatement:

@@ -44,7 +44,13 @@ def weigh(statements: Sequence[AdvisoryStatement], installed: ComparedVersion) -
     statements = [each for each in statements if not each.is_fallback] or statements
     states = {each.state: each for each in statements}
     if "fixed" in states:
-        verdict = _against_fixes([each for each in statements if each.state == "fixed"], installed)
+        fixes = [each for each in statements if each.state == "fixed"]
+        verdict = _against_fixes([each for each in fixes if not each.is_upper_bound] or fixes, installed)
+        if verdict.verdict == "affected" and (fix := verdict.statement) and fix.is_upper_bound:
+            if "open" not in states or "esm" in installed.version:
+                return cannot_be_judged(
+                    installed, f"record {fix.record} names the newest build, not the fix", fix
+                )
     elif (said := states.get("open")) and not _is_untriaged(said, statements):
         verdict = PackageVerdict("affected", f"{installed} is affected and has no fix{_noted(said)}.", said)
     elif said := states.get("not affected"):
