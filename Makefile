@@ -20,7 +20,7 @@ help:
 	@echo "make demo          three managers, agents, alerts, a failover: narrated, ends by itself"
 	@echo "make demo KEEP=1   the same, and stays up to be explored"
 	@echo "make test          all tests"
-	@echo "make test-peers    the outputs against a real OpenSearch and Kafka, and files against their real readers; needs Java 17 and Maven"
+	@echo "make test-peers    the outputs against a real OpenSearch and Kafka, and files against their real readers; needs Java 17, Maven and micromamba"
 	@echo "make test-upgrade  three nodes of the previous release are upgraded, and one goes back; needs the git history"
 	@echo "make chaos         thousands of simulated clusters, then a real one under every fault: a table of outages"
 	@echo "make losses        a node under every fault with 500 numbered lines a second: a table of what is lost (as root)"

@@ -62,6 +62,10 @@ async def play(lab: FindingLab) -> None:
                 "error"
             ] == 1307
 
+        await node.call("GET", f"{ROOT}/hosts/003/export", status=400)
+        report = await node.call("GET", f"{ROOT}/hosts/001/export", {"format": "cyclonedx"})
+        assert [each["type"] for each in report["components"]] == ["operating-system", "library"]
+
         former = await data(
             "/vulnerability/001", severity="high", q=f"cve={B}", select="name,condition,status"
         )

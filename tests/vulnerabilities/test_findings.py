@@ -146,6 +146,7 @@ def test_the_knowledge_of_today_and_of_then(lab: FindingLab) -> None:
         ({"agent": "003"}, [3]),
         ({"package": "libcurl4"}, [2]),
         ({"package": "curl", "version": "1-2"}, [3]),
+        ({"package": "pkg:deb/debian/curl?distro=debian-12", "version": "1-2"}, [3]),
         ({"kind": "accepted", "until": day(10).date()}, [1, 2, 3]),
         ({"kind": "accepted", "until": day(9).date()}, []),
     ],
@@ -181,7 +182,10 @@ def test_openvex_of_others() -> None:
         said(C, "pkg:oci/curl"),
     ]
     document = {"timestamp": "2026-01-01T00:00:00Z", "statements": statements}
-    assert from_openvex(document) == ([decision(B, "not_affected", package="curl", version="2:1-1")], 3)
+    assert from_openvex(document) == (
+        [decision(B, "not_affected", package="pkg:rpm/redhat/curl", version="2:1-1")],
+        3,
+    )
     with pytest.raises(Refused, match=r"statements\[0\].status"):
         from_openvex(document | {"statements": [said(A, rpm, "fine")]})
 
@@ -212,7 +216,9 @@ def test_exports(lab: FindingLab) -> None:
         .splitlines()[1]
         .startswith(f"{B},'=cmd,1-2+b1,amd64,1-3,High".encode())
     )
-    (entry,) = exports.to_cyclonedx([finding], "web-2", day(0))["vulnerabilities"]
+    (entry,) = exports.to_cyclonedx([finding], "web-2", *lab.ask(ListExposedHosts, agents=[2]).items, day(0))[
+        "vulnerabilities"
+    ]
     assert entry["affects"] == [{"ref": "pkg:deb/debian/libcurl4@1-2%2Bb1?arch=amd64&distro=debian-12"}]
     assert entry["analysis"] == {"state": "false_positive", "detail": "checked"}
     assert exports.state_document(finding)["vulnerability"]["scanner"]["condition"] == "Package less than 1-3"
@@ -363,3 +369,39 @@ def test_a_finding_that_becomes_critical_or_exploited_raises_an_alert(lab: Findi
     assert verdict.level == 12
     assert use(4, "critical", C) == [("Active", "critical")]
     assert use(5, "low") == []
+
+
+@pytest.mark.parametrize(
+    ("product", "closed"),
+    [
+        ("pkg:apk/alpine/curl", []),
+        ("pkg:deb/ubuntu/curl", []),
+        ("pkg:rpm/debian/curl", []),
+        ("pkg:generic/curl", []),
+        ("pkg:deb/debian/curl?distro=trixie", []),
+        ("pkg:deb/debian/curl?distro=unheard", []),
+        ("pkg:deb/debian/curl?arch=arm64", []),
+        ("pkg:deb/debian/curl", [1, 2, 3]),
+        ("pkg:deb/debian/curl?arch=source&distro=bookworm", [1, 2, 3]),
+        ("pkg:deb/debian/curl@1-2?arch=amd64&distro=debian-12.5", [3]),
+    ],
+)
+def test_a_statement_holds_only_for_its_type_vendor_and_release(
+    lab: FindingLab, product: str, closed: list[int]
+) -> None:
+    statement = {
+        "vulnerability": {"name": B},
+        "products": [{"@id": product}],
+        "status": "not_affected",
+        "impact_statement": "checked",
+    }
+    lab.decide(*from_openvex({"timestamp": "2026-01-01T00:00:00Z", "statements": [statement]})[0])
+    assert sorted(found(lab, state="decided")) == [(agent, B) for agent in closed]
+
+
+@pytest.mark.parametrize(
+    ("name", "cell"), [(" =1", "' =1"), ("a;+1", "a;'+1"), ("a\t@b", "a\t'@b"), ("-1", "'-1")]
+)
+def test_no_part_of_a_csv_cell_begins_a_formula(lab: FindingLab, name: str, cell: str) -> None:
+    (finding,) = lab.ask(ListFindings, cve=A).items
+    assert f"{A},{cell}," in exports.to_csv([replace(finding, package=name)]).decode()

@@ -7,22 +7,17 @@ import io
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
+from garrison.ground.spreadsheet import guard_cell
+
 MARK = b"\xef\xbb\xbf"
 """A byte order mark, which spreadsheets on Chinese systems need to recognize UTF-8."""
-
-_FORMULA = ("=", "+", "-", "@", "\t", "\r")
 
 
 def as_csv(rows: Iterable[Sequence[object]]) -> bytes:
     """Return the rows as CSV in UTF-8. Values that look like formulas become texts, because names come from outside."""
     found = io.StringIO()
-    csv.writer(found).writerows([_cell(value) for value in row] for row in rows)
+    csv.writer(found).writerows([guard_cell(value) for value in row] for row in rows)
     return found.getvalue().encode("utf-8", "replace")
-
-
-def _cell(value: object) -> str:
-    text = "" if value is None else str(value)
-    return f"'{text}" if text.startswith(_FORMULA) else text
 
 
 def flat(values: Any, name: str = "") -> list[tuple[str, str]]:

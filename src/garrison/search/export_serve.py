@@ -11,12 +11,12 @@ import codecs
 import csv
 import io
 import os
-import re
 import shutil
 import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+from garrison.ground.spreadsheet import guard_cell
 from garrison.history.columns import CHOSEN, COPIED, parsed
 from garrison.history.engine_load import PARQUET, HistoryEngine, file_list
 from garrison.history.text import from_engine_text
@@ -27,8 +27,6 @@ MAX_FREE_SHARE = 0.25
 """The share of the free disk space for the parts; the whole file needs as much again. Half refuses smaller exports; twice
 may leave no room for alerts."""
 _CSV_COLUMNS = ("node", *COPIED, *CHOSEN, "related.hash", "event.original")
-_FORMULA_START = re.compile(r'(?<![^;\t\r\n])(?=[ "]*[=+\-@])|\A(?=[\t\r\n])')
-"""A spreadsheet may trim blanks. In many countries it splits at semicolons, and then a cell can begin inside a text."""
 
 
 def _read() -> bytes:
@@ -46,7 +44,7 @@ def _loaded(engine: HistoryEngine) -> Iterator[str]:
 def _cell(value: object) -> object:
     """Return a value for CSV. A spreadsheet must not run the text of a log as a formula."""
     text = ",".join(map(str, value)) if isinstance(value, list) else value
-    return _FORMULA_START.sub("'", text) if isinstance(text, str) else text
+    return guard_cell(text) if isinstance(text, str) else text
 
 
 def _as_csv(engine: HistoryEngine, select: str) -> Iterator[bytes]:

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from garrison.ground.errors import PeerError, Refused
 from garrison.ground.questions import Document, Name, convert, encode, plain, text_limit
 from garrison.vulnerabilities.feeds.model import CVE
+from garrison.vulnerabilities.verdicts.package_scope import scope_of
 
 DECISIONS_FORMAT = 1
 MAX_DECISIONS = 10_000
@@ -42,7 +43,8 @@ _NOTES = re.compile(r"(accepted|not_affected|false)(?: until (\d{4}-\d\d-\d\d))?
 class FindingDecision(Struct, frozen=True, kw_only=True):
     """A decision about one CVE. Empty `agent`, `group`, `package` and `version` mean all.
 
-    `package` is a binary or a source package. `until` is the last valid day in UTC. The master sets the last three.
+    `package` is a binary or a source package: its name, or its purl without a version (see `package_scope`).
+    `until` is the last valid day in UTC. The master sets the last three.
     """
 
     cve: CveId
@@ -62,6 +64,9 @@ class FindingDecision(Struct, frozen=True, kw_only=True):
         if not self.reason.strip():
             raise ValueError("a decision needs a reason")
         f"{self.reason}{self.group}{self.package}{self.version}".encode()  # refuses half of a surrogate pair
+        scope_of(self.package)
+        if self.package.startswith("pkg:") and "@" in self.package.partition("?")[0]:
+            raise ValueError("a purl must come without its version, which has a member of its own")
         if self.version and not self.package:
             raise ValueError("a version needs its package")
         if self.agent and self.group:
@@ -120,7 +125,13 @@ def _statement(decision: FindingDecision) -> Document:
     product: Document = {"@id": _PRODUCT + quote(decision.scope, ":")}
     if decision.package:
         version = f"@{quote(decision.version, '')}" if decision.version else ""
-        product["subcomponents"] = [{"@id": f"pkg:generic/{quote(decision.package, '')}{version}"}]
+        purl = (
+            decision.package
+            if decision.package.startswith("pkg:")
+            else f"pkg:generic/{quote(decision.package, '')}"
+        )
+        name, mark, qualifiers = purl.partition("?")
+        product["subcomponents"] = [{"@id": f"{name}{version}{mark}{qualifiers}"}]
     is_accepted = decision.kind == "accepted"
     statement = {
         "vulnerability": {"name": decision.cve},
@@ -163,7 +174,8 @@ class _VexDocument(Struct):
 def from_openvex(document: Document) -> tuple[list[FindingDecision], int]:
     """Return the decisions in a document, and the number of statements that gave none. Raises `Refused`.
 
-    The newest statement about a product counts. Statements about other products, such as an image, are left out.
+    The newest statement about a product counts. Statements about other products, such as an image or a package
+    of an unknown release, are left out.
     """
     try:
         parsed = convert(document, _VexDocument)
@@ -188,8 +200,6 @@ def _decided(statement: _VexStatement) -> Document:
 
 
 def _subjects(statement: _VexStatement) -> Iterator[Document]:
-    from packageurl import PackageURL
-
     for product in statement.products:
         subject = {"cve": statement.vulnerability.name}
         own = re.fullmatch(rf"{_PRODUCT}(?:fleet|(agent|group):(.+))", product.id)
@@ -198,9 +208,29 @@ def _subjects(statement: _VexStatement) -> Iterator[Document]:
         if own and not product.subcomponents:
             yield subject
         for component in product.subcomponents if own else (product,):
-            name = component.identifiers.get("purl", component.id)
-            if re.match(r"pkg:(deb|rpm|apk|generic)/", name):
-                purl = PackageURL.from_string(name).to_dict()
-                epoch = (purl["qualifiers"] or {}).get("epoch", "0")
-                version = (f"{epoch}:" if epoch != "0" else "") + purl["version"] if purl["version"] else ""
-                yield subject | {"package": purl["name"], "version": version}
+            if package := _package(component.identifiers.get("purl", component.id), is_own=bool(own)):
+                yield subject | package
+
+
+def _package(text: str, *, is_own: bool) -> Document:
+    """Return `package` and `version` for a purl; nothing if no host can have it.
+
+    In our own products, `generic` means any type.
+    """
+    from packageurl import PackageURL
+
+    if not re.match(r"pkg:(deb|rpm|apk|generic)/" if is_own else r"pkg:(deb|rpm|apk)/", text):
+        return {}
+    purl = PackageURL.from_string(text).to_dict()
+    qualifiers = purl["qualifiers"] or {}
+    epoch = qualifiers.get("epoch", "0")
+    version = (f"{epoch}:" if epoch != "0" else "") + purl["version"] if purl["version"] else ""
+    if purl["type"] == "generic":
+        return {"package": purl["name"], "version": version}
+    kept = {name: qualifiers[name] for name in ("arch", "distro") if name in qualifiers}
+    package = PackageURL(purl["type"], purl["namespace"], purl["name"], qualifiers=kept).to_string()
+    try:
+        scope_of(package)
+    except ValueError:
+        return {}
+    return {"package": package, "version": version}

@@ -10,7 +10,8 @@ from typing import Literal
 from urllib.parse import quote
 
 from garrison.ground.questions import Document, encode, plain
-from garrison.vulnerabilities.reports import HostFinding
+from garrison.ground.spreadsheet import guard_cell
+from garrison.vulnerabilities.reports import HostExposure, HostFinding
 
 MAX_BINARIES = 20
 """Binary packages that an alert names. `binary_count` counts all."""
@@ -27,6 +28,9 @@ _REFERENCES = {
 _SUSE = "https://www.suse.com/security/cve/{cve}"
 _COLUMNS = "cve package version architecture fixed_version severity cvss epss kev since record reason decision".split()
 _ANALYSIS = {"accepted": "exploitable", "not_affected": "not_affected", "false": "false_positive"}
+_SYSTEM_NAMES = {"almalinux": "alma"}
+_NAMESPACES = _SYSTEM_NAMES | {"sles": "suse", "opensuse-leap": "opensuse", "opensuse-tumbleweed": "opensuse"}
+"""Trivy skips a package whose purl has another namespace than these."""
 _METHODS = {"2.0": "CVSSv2", "3.0": "CVSSv3", "3.1": "CVSSv31", "4.0": "CVSSv4"}
 
 
@@ -58,8 +62,7 @@ def to_csv(findings: Sequence[HostFinding]) -> bytes:
     writer.writerow(_COLUMNS)
     for finding in findings:
         members = plain(finding) | {"decision": finding.decision}
-        cells = ["" if members[name] is None else str(members[name]) for name in _COLUMNS]
-        writer.writerow(f"'{cell}" if cell.startswith(tuple("=+-@\t\r")) else cell for cell in cells)
+        writer.writerow(guard_cell(members[name]) for name in _COLUMNS)
     return text.getvalue().encode(errors="replace")
 
 
@@ -73,22 +76,55 @@ def _purl(finding: HostFinding) -> str:
     if finding.format == "rpm":
         qualifiers["epoch"], _, version = version.rpartition(":")
     kind, vendor = "generic" if finding.format == "win" else finding.format, finding.release.partition(":")[0]
-    return PackageURL(kind, vendor, finding.package.strip("/ ") or "unnamed", version, qualifiers).to_string()
+    return PackageURL(
+        kind, _NAMESPACES.get(vendor, vendor), finding.package.strip("/ ") or "unnamed", version, qualifiers
+    ).to_string()
 
 
-def to_cyclonedx(findings: Sequence[HostFinding], host: str, at: datetime) -> Document:
-    """Return a vulnerability disclosure report. Its components are the affected packages only."""
+def to_cyclonedx(
+    findings: Sequence[HostFinding], host: str, exposure: HostExposure, at: datetime
+) -> Document:
+    """Return a vulnerability disclosure report. Its packages are the affected ones only, so it is marked incomplete.
+
+    Trivy needs an `application` as the root, the operating system as the parent of the packages, and its own properties
+    for their sources.
+    """
     named = [(_purl(each), each) for each in findings]
+    vendor, _, version = exposure.release.partition(":")
+    system = _known(type="operating-system", name=_SYSTEM_NAMES.get(vendor, vendor), version=version)
+    gaps = [{"name": "garrison:not_judged", "value": sentence} for sentence in exposure.not_judged]
+    root = _known(type="application", name=host, properties=gaps)
     return {
         "bomFormat": "CycloneDX",
         "specVersion": "1.6",
         "version": 1,
-        "metadata": {"timestamp": plain(at), "component": {"type": "device", "name": host}},
+        "metadata": {"timestamp": plain(at), "component": {"bom-ref": "host", **root}},
         "components": [
-            {"type": "library", "bom-ref": purl, "purl": purl, "name": each.package, "version": each.version}
-            for purl, each in dict(named).items()
+            {"bom-ref": "system", **system},
+            *(_cyclonedx_package(purl, each) for purl, each in dict(named).items()),
         ],
+        "dependencies": [
+            {"ref": "host", "dependsOn": ["system"]},
+            {"ref": "system", "dependsOn": list(dict(named))},
+        ],
+        "compositions": [{"aggregate": "incomplete", "dependencies": ["system"]}],
         "vulnerabilities": [_cyclonedx_entry(purl, each) for purl, each in named],
+    }
+
+
+def _cyclonedx_package(purl: str, finding: HostFinding) -> Document:
+    source = _known(
+        SrcName=finding.source, SrcVersion=finding.source_version if finding.format == "deb" else ""
+    )
+    return {
+        "type": "library",
+        "bom-ref": purl,
+        "purl": purl,
+        "name": finding.package,
+        "version": finding.version,
+        "properties": [
+            {"name": f"aquasecurity:trivy:{name}", "value": value} for name, value in source.items()
+        ],
     }
 
 

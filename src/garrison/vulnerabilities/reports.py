@@ -45,6 +45,7 @@ class HostFinding(RatedCve, frozen=True, kw_only=True):
     release: str
     package: str
     source: str
+    source_version: str = ""
     version: str
     architecture: str
     format: str

@@ -165,7 +165,7 @@ class Collector:
 
     def _dated_files(self, config: LocalfileConfig, since: float) -> list[str]:
         """The files that a pattern with a date named after the Unix time `since`, and that were written later."""
-        now, patterns = self._deps.clock.now().timestamp(), {}
+        now, patterns = self._deps.clock.now().timestamp(), dict[FilePattern, None]()
         if "%" not in (config.location or ""):
             return []
         for hours in range(min(MAX_MISSED_HOURS, int((now - since) // 3600) + 1), 0, -1):

@@ -183,15 +183,22 @@ async def _explain(call: Call, api: Api) -> Document:
 
 async def _export(call: Call, api: Api) -> ApiReply:
     agent = required_row(call, api, READ, call["agent_id"]).agent
-    findings = await all_findings(
-        api, _with_values(FindingFilter(agents=[agent_number(agent.id)], state="all"), call)
-    )
+    wanted = _with_values(FindingFilter(agents=[agent_number(agent.id)], state="all"), call)
+    if not (
+        exposures := (await ask_here(api, ListExposedHosts(wanted))).items
+    ):  # no file may look like a clean host
+        raise failure(
+            1307, f"agent {agent.id} cannot be judged: there is no feed, or no inventory for that time"
+        )
+    findings = await all_findings(api, wanted)
     if call["format"] == "csv":
         suffix, content = "csv", await api.thread_pool(lambda: exports.to_csv(findings))
     else:
         suffix, content = (
             "cdx.json",
-            await api.thread_pool(lambda: encode(exports.to_cyclonedx(findings, agent.name, call.at))),
+            await api.thread_pool(
+                lambda: encode(exports.to_cyclonedx(findings, agent.name, exposures[0], call.at))
+            ),
         )
     name = ("Content-Disposition", f'attachment; filename="vulnerabilities-{agent.id}.{suffix}"')
     return ApiReply(200, content, f"{_EXPORTS[call['format']]}; charset=utf-8", (name,))

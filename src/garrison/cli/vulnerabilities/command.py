@@ -21,7 +21,7 @@ from garrison.ground.questions import Document, decode, plain
 from garrison.vulnerabilities import exports
 from garrison.vulnerabilities.decisions import FindingDecision, Justification, to_openvex
 from garrison.vulnerabilities.questions import MAX_ITEMS
-from garrison.vulnerabilities.reports import CveExplanation, FeedStatus, HostFinding
+from garrison.vulnerabilities.reports import CveExplanation, FeedStatus, HostExposure, HostFinding
 
 ROOT = "/x/v1/vulnerabilities"
 _COLUMNS = {
@@ -118,16 +118,15 @@ def run(options: argparse.Namespace) -> int:
         _print(options, found, *explanation_lines(options.host, found))
         return 0
     query = {**time, "agents_list": agent}
-    if agent and options.action != "hosts":
-        _tell_gaps(target, query, options.host)
-    if options.action != "export":
+    exposure = _tell_gaps(target, query, options.host) if agent and options.action != "hosts" else None
+    if options.action != "export" or exposure is None:
         _list(target, query, options)
         return 0
     findings = _all_items(target, "/findings", {**query, "state": "all"}, ItemPage[HostFinding])
     if options.format == "csv" and not options.json:
         sys.stdout.write(exports.to_csv(findings).decode())
     else:
-        print_json(exports.to_cyclonedx(findings, options.host, SystemClock().now()))
+        print_json(exports.to_cyclonedx(findings, options.host, exposure, SystemClock().now()))
     return 0
 
 
@@ -138,9 +137,9 @@ def _print(options: argparse.Namespace, value: object, *lines: str) -> None:
         print(*(printable(line, None) for line in lines), sep="\n")
 
 
-def _tell_gaps(target: CommandTarget, query: QueryValues, host: str) -> None:
-    """An empty list must not look like a clean host if the host was not judged."""
-    page = target.call("GET", f"{ROOT}/hosts", query, kind=ItemPage[Document])
+def _tell_gaps(target: CommandTarget, query: QueryValues, host: str) -> HostExposure:
+    """Return the host, and print its parts without a verdict, so that an empty list does not look like a clean host."""
+    page = target.call("GET", f"{ROOT}/hosts", query, kind=ItemPage[HostExposure])
     if not page.affected_items:
         raise Refused(
             f"{host}: "
@@ -150,8 +149,10 @@ def _tell_gaps(target: CommandTarget, query: QueryValues, host: str) -> None:
                 else "no inventory is known for that time"
             )
         )
-    for line in page.affected_items[0]["not_judged"]:
+    for line in page.affected_items[0].not_judged:
         print(printable(line, None), file=sys.stderr)
+    exposure: HostExposure = page.affected_items[0]
+    return exposure
 
 
 def _all_items(target: CommandTarget, path: str, query: QueryValues, kind: object) -> list[Any]:

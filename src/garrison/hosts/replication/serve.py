@@ -25,7 +25,7 @@ from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import FabricError, PeerError, Refused, StoreError
 from garrison.ground.tasks import Stop, Wakeup, first_of, pause
-from garrison.hosts.reader_load import RunningSync, read_hosts
+from garrison.hosts.reader_load import RunningSync, TableFacts, read_hosts
 from garrison.hosts.replication.replica_sync import APPENDED, HostReplica
 from garrison.hosts.replication.replies_client import STALLED_S, HostReplies
 from garrison.hosts.replication.sender_client import BatchSender
@@ -235,7 +235,7 @@ class HostStates:
         with read_hosts(self.path) as hosts:
             syncs = [sync for sync in hosts.running_syncs() if sync.request]
             recent = hosts.changed_tables((*INVENTORY_TABLES, *FIM_TABLES), since)
-        active = [*recent, *(sync for sync in syncs if sync.active > since)]
+        active: list[TableFacts | RunningSync] = [*recent, *(sync for sync in syncs if sync.active > since)]
         busy = {(each.agent, each.table in FIM_TABLES) for each in active}
         return len(syncs), [sync for sync in syncs if (sync.agent, sync.table in FIM_TABLES) not in busy]
 

@@ -15,6 +15,7 @@ from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities.decisions import FindingDecision
 from garrison.vulnerabilities.findings.judged import HostScan, JudgedHost, JudgedPackage, PackageFlaw
 from garrison.vulnerabilities.questions import FindingFilter
+from garrison.vulnerabilities.verdicts.package_scope import scope_of
 
 
 class DecisionBook:
@@ -30,7 +31,11 @@ class DecisionBook:
         """Return the decisions about a flaw, the narrowest first."""
         names, versions = ("", package.name, package.source), ("", package.version)
         return [
-            each for each in self.by_cve.get(cve, ()) if each.package in names and each.version in versions
+            each
+            for each in self.by_cve.get(cve, ())
+            if (scope := scope_of(each.package)).name in names
+            and each.version in versions
+            and scope.covers(package.release, package.architecture)
         ]
 
     def agents(self, decision: FindingDecision) -> frozenset[int] | None:

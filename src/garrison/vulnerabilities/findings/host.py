@@ -91,6 +91,7 @@ class HostDossier:
             release=package.release,
             package=package.name,
             source=package.source,
+            source_version=package.source_version,
             version=package.version,
             architecture=package.architecture,
             format=format_of(package.release),

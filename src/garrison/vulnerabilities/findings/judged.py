@@ -96,6 +96,7 @@ class JudgedPackage:
     is_system: bool = False
     flaws: dict[str, PackageFlaw] = field(default_factory=dict)
     obstacle: str = ""
+    source_version: str = ""
 
     @property
     def lineages(self) -> tuple[str, ...]:
@@ -195,7 +196,7 @@ class FleetJudge:
         if flaws or obstacle:
             is_system = cells["format"] == "win" or (case.depends_on_kernel and bool(platform.kernel))
             names = package.name, package.version, _text(cells, "architecture"), case.source
-            judged = JudgedPackage(platform.release, *names, is_system, flaws, obstacle)
+            judged = JudgedPackage(platform.release, *names, is_system, flaws, obstacle, case.subject.version)
         self._judged[(*key, platform.kernel) if case.depends_on_kernel else key] = judged
         return judged
 
