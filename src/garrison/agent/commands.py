@@ -37,11 +37,15 @@ class SendNow:
 
 @dataclass(frozen=True, slots=True)
 class AgentLogLine:
-    """A line for logs/ossec.log. `level` is a level name of `logging`; `program` is the stock daemon with this duty."""
+    """A line for logs/ossec.log. `level` is a level name of `logging`; `program` is the stock daemon with this duty.
+
+    `is_loss` marks a line about data that the manager does not get. The manager gets the line instead.
+    """
 
     level: str
     text: str
     program: str = "wazuh-agentd"
+    is_loss: bool = False
 
 
 @dataclass(frozen=True, slots=True)

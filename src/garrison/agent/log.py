@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 
 from garrison.agent.commands import AgentLogLine
 from garrison.ground.clock import Clock
 from garrison.ground.limits.rate import RateLimit
+from garrison.ground.log import printable
 
 REPEATED_CHARS = 60
 """Warnings and errors count as repeated when they begin with the same characters. Half as many may hide different lines;
 twice as many let lines pass that differ only in a number."""
+
+LOSS_BURST, LOSS_PER_S = 10, 1 / 60
+"""Events about lost data from one module. Further losses are only in the agent's own log."""
 
 
 class AgentLog:
@@ -21,10 +26,19 @@ class AgentLog:
         self._logger = logger
         self._clock = clock
         self._limit = RateLimit(burst=20, per_s=1)
+        self._loss_limit = RateLimit(burst=LOSS_BURST, per_s=LOSS_PER_S)
+        self.send: Callable[[bytes], object] = lambda message: None
+        """Offers an event to the manager."""
 
     def write(self, line: AgentLogLine) -> None:
         """Write `line` under the name of its program."""
         level = logging.getLevelName(line.level)
+        if line.is_loss and self._loss_limit.allows(line.program, self._clock.monotonic()):
+            self.send(
+                f"1:wazuh-agent:ossec: Agent misses data: {printable(line.text, 1000)}".encode(
+                    errors="replace"
+                )
+            )
         is_limited = level in (logging.WARNING, logging.ERROR)
         if is_limited and not self._limit.allows(line.text[:REPEATED_CHARS], self._clock.monotonic()):
             return

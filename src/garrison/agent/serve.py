@@ -150,6 +150,7 @@ class AgentRun:
         self._driver = AgentSessionDriver(
             session, self._link, buffer, self._spool, self._clock, self._log, self._perform
         )
+        self._log.send = lambda message: self._driver.offer(QueuedEvent(message))
         self._responder = Responder(
             self._home, self._clock, self._log.write, self._order_restart, self._report_refusal
         )
@@ -185,7 +186,7 @@ class AgentRun:
                 self._saved_patterns = self._store.load_patterns()
         except StoreError as error:
             text = f"{error}. The agent reads log files from their current ends."
-            self._log.write(c.AgentLogLine("ERROR", text, LOGCOLLECTOR))
+            self._log.write(c.AgentLogLine("ERROR", text, LOGCOLLECTOR, is_loss=True))
         dependencies = SourceDependencies(
             clock=self._clock,
             log=self._log.write,

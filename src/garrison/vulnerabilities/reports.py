@@ -60,11 +60,12 @@ class HostFinding(RatedCve, frozen=True, kw_only=True):
 
 
 class FleetCve(RatedCve, frozen=True, kw_only=True):
-    """One CVE in the fleet. `packages` has up to ten source packages."""
+    """One CVE in the fleet. `packages` has up to ten of the `package_count` source packages."""
 
     hosts: int
     hosts_with_fix: int
     packages: list[str]
+    package_count: int = 0
 
 
 class FindingCounts(Struct, frozen=True, kw_only=True):
@@ -114,12 +115,16 @@ class FindingTrend(Struct, frozen=True):
 
 
 class PackageUpdate(Struct, frozen=True, kw_only=True):
-    """The update of one source package to `version`, and the findings that it closes."""
+    """The update of one source package to `version`, and the findings that it closes.
+
+    `packages` has up to 500 of the `package_count` binary packages.
+    """
 
     release: str
     source: str
     version: str
     packages: list[str]
+    package_count: int = 0
     hosts: int
     findings: int
     exploited: int

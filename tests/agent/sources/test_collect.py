@@ -14,6 +14,7 @@ import pytest
 from garrison.agent.commands import AgentLogLine
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.sources.collect import NO_SOURCE, NO_SOURCE_AFTER_S, Collector
+from garrison.agent.sources.command_collect import CommandSource
 from garrison.agent.sources.file_collect import LINGER_S, MAX_GENERATIONS
 from garrison.agent.sources.shared import CommandStage, SourceDependencies, pipeline
 from garrison.agent.sources.tail import FilePattern, Position, decode_positions, encode_positions
@@ -740,3 +741,43 @@ def test_lines_with_a_nul_byte_are_reported_once(tmp_path: Path) -> None:
     append(tmp_path / "a.log", "a\0b", "c", "\0")
     rig.rounds()
     assert (rig.lines, rig.texts().count("NUL byte")) == (["c"], 1)
+
+
+@pytest.mark.parametrize(
+    ("log_format", "lines", "loss"),
+    [
+        ("json", ["text", "", "[1]", "{}"], "no whole JSON object"),
+        ("multi-line:2", ["a" * 40_000] * 4, "are cut at"),
+        ("syslog", ["a" * 70_000], "are cut at"),
+    ],
+)
+def test_dropped_and_cut_lines_are_a_reported_loss(
+    tmp_path: Path, log_format: str, lines: list[str], loss: str
+) -> None:
+    rig = Rig(LocalfileConfig(log_format=log_format, location=str(tmp_path / "a.log")))
+    append(tmp_path / "a.log", *lines)
+    rig.rounds()
+    assert [loss in line.text for line in rig.told if line.is_loss] == [True]
+
+
+def test_a_truncation_of_unsent_lines_is_a_reported_loss(tmp_path: Path) -> None:
+    rig = Rig(plain(log := tmp_path / "a.log"))
+    for is_connected in (True, False):
+        rig.is_connected = is_connected
+        append(log, "a line")
+        rig.rounds()
+        log.write_text("x\n" if is_connected else "")
+        rig.rounds()
+        assert any(line.is_loss for line in rig.told) != is_connected
+
+
+def test_the_output_of_a_command_waits_for_room_and_its_cut_is_reported() -> None:
+    async def scene() -> None:
+        rig = Rig(size=10)
+        config = LocalfileConfig(log_format="command", command=f"yes {'a' * 30_000}")
+        running = start(CommandSource(config, rig.deps).run(0), name="command")
+        await until(lambda: running.done() or rig.send() or rig.clock.advance(1))
+        await running
+        assert len(rig.sent) > 10 and ["is cut at" in line.text for line in rig.told] == [True]
+
+    asyncio.run(scene())

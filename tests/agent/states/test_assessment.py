@@ -10,7 +10,7 @@ import pytest
 
 from garrison.agent.assessment.collect import PolicyAssessor
 from garrison.agent.assessment.policy import InvalidPolicyFile, decode_policy
-from garrison.agent.assessment.rules import has_line, parse_rule
+from garrison.agent.assessment.rules import UndecidedRule, has_line, parse_rule
 from garrison.agent.assessment.serve import SHIPPED_POLICIES
 from tests.agent.states.lab import body, scanning, write
 from tests.agent.states.test_table import recorded
@@ -154,3 +154,10 @@ def test_the_work_of_a_policy_is_bounded() -> None:
     for text in (policy(*["f:/a"] * 10_001), policy("f:/a", variables=variables), policy("f:/" + "a" * 9000)):
         with pytest.raises(InvalidPolicyFile, match=r"more than|length <="):
             decode_policy(text.encode())
+
+
+def test_a_long_line_is_searched_whole_or_leaves_its_rule_undecided() -> None:
+    assert has_line([b"a" * 3000 + b"weak"], "r:weak")
+    assert has_line([b"a" * 70_000, b"weak"], "r:weak")
+    with pytest.raises(UndecidedRule, match="was not searched"):
+        has_line([b"a" * 70_000 + b"weak"], "r:weak")

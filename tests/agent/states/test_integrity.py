@@ -286,3 +286,16 @@ async def test_a_damaged_baseline_is_reported_and_replaced(tmp_path: Path) -> No
         assert lab.told("the baseline is unreadable")
     file.unlink()
     assert await first_scan(tmp_path, own) == ["deleted w/a"]
+
+
+@played
+async def test_the_manager_learns_that_the_file_limit_is_reached(tmp_path: Path) -> None:
+    home, files = Home(tmp_path / "home"), [write(tmp_path / "w" / name, "") for name in "ab"]
+    async with manager(ENTRY) as node:
+        home.configure(
+            node.port, more=syscheck(files[0].parent, more="<file_limit><entries>1</entries></file_limit>")
+        )
+        async with home.running():
+            await until(
+                lambda: any(b"ossec: Agent misses data: The <file_limit>" in each for each in node.messages)
+            )

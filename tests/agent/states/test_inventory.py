@@ -107,7 +107,7 @@ def test_python_and_npm_packages(tmp_path: Path) -> None:
     )
     write(tmp_path / "usr/lib/python3/dist-packages/d.egg-info", "Name: of-dpkg\nVersion: 1")
     write(tmp_path / "usr/local/lib/node_modules/@s/b/package.json", '{"name":"@s/b","version":"2"}')
-    assert [(row["format"], row["name"]) for row in software_load.read_packages(tmp_path)] == [
+    assert [(row["format"], row["name"]) for row in software_load.read_packages(tmp_path, pytest.fail)] == [
         ("npm", "@s/b"),
         ("pypi", "a"),
     ]
@@ -164,7 +164,7 @@ def test_broken_files_of_a_user_hide_no_extension(tmp_path: Path) -> None:
         tmp_path / "home/eve/.mozilla/firefox/p/extensions.json",
         json.dumps({"addons": [7, {"defaultLocale": {"name": "Fox"}}]}),
     )
-    assert [row["package_name"] for row in software_load.read_browser_extensions(tmp_path)] == [
+    assert [row["package_name"] for row in software_load.read_browser_extensions(tmp_path, pytest.fail)] == [
         "Reader",
         "Fox",
     ]
@@ -209,3 +209,13 @@ def test_services_leave_out_units_that_are_only_mentioned() -> None:
     (row,) = system_load.systemd_services(UNITS)
     shown = [row[name] for name in ("service_id", "service_enabled", "process_pid", "process_executable")]
     assert shown == ["auditd", "enabled", 124, "/sbin/auditd"]
+
+
+def test_packages_beyond_the_limit_of_a_user_are_reported(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(software_load, "MAX_USER_PACKAGES", 1)
+    for name in "ab":
+        write(tmp_path / f"root/.local/lib/node_modules/{name}/package.json", '{"name": "a", "version": "1"}')
+    assert len(list(software_load.read_packages(tmp_path, (cuts := []).append))) == 1
+    assert cuts == [f"The inventory has only the first 1 packages of {tmp_path}/root."]

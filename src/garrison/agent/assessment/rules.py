@@ -22,9 +22,8 @@ import pcre2
 from garrison.config.sections.log_pattern import MAX_STEPS
 from garrison.ground import osregex
 
-MAX_LINE_BYTES = 2048
-"""The part of a line that is searched, as by stock agents. Half of it cuts lists of ciphers; twice as much makes slow
-expressions four times slower."""
+MAX_LINE_BYTES = 65_536
+"""The longest line that is searched. A longer one leaves its rule undecided, unless another line fits."""
 
 MAX_TARGET_CHARS = 8192
 """A target with its variables. Half of it refuses long commands; twice as much lets variables take more memory."""
@@ -88,11 +87,19 @@ def has_line(lines: Iterable[bytes], pattern: str, *, is_pcre2: bool = False) ->
         terms = [
             (each.startswith("!"), _term(each.removeprefix("!"), is_pcre2)) for each in pattern.split(" && ")
         ]
-        return any(all(test(line[:MAX_LINE_BYTES]) != negated for negated, test in terms) for line in lines)
+        has_long_line = False
+        for line in lines:
+            if len(line) > MAX_LINE_BYTES:
+                has_long_line = True
+            elif all(test(line) != negated for negated, test in terms):
+                return True
     except (osregex.BadOsRegex, osregex.SearchGivenUp, pcre2.LibraryError) as error:
         raise UndecidedRule(
             f"The pattern '{pattern}' cannot be used: {str(error) or 'it takes too long'}"
         ) from error
+    if has_long_line:
+        raise UndecidedRule(f"A line is longer than {MAX_LINE_BYTES} bytes and was not searched")
+    return False
 
 
 def _term(text: str, is_pcre2: bool) -> LineTest:

@@ -38,6 +38,8 @@ class ExaminedFile:
 
     attributes: Mapping[str, str | int]
     content: bytes | None = None
+    is_too_large: bool = False
+    """True when the file lacks its hashes because of its size."""
 
 
 def file_row(attributes: Mapping[str, str | int], unix_time: int) -> ScannedRow:

@@ -152,7 +152,7 @@ class WatchedPaths:
             if each in options.checks
         ]
         if status.st_size > MAX_HASHED_BYTES or not (hashes or options.report_changes):
-            return ExaminedFile(attributes)
+            return ExaminedFile(attributes, is_too_large=bool(hashes))
         part = b""
         try:
             for part in _parts(path, status):

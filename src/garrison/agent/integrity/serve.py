@@ -24,7 +24,7 @@ from garrison.agent.integrity.changes import (
     differs_in_common_checks,
     syscheck_message,
 )
-from garrison.agent.integrity.files_load import WalkStep, WatchedPaths
+from garrison.agent.integrity.files_load import MAX_HASHED_BYTES, WalkStep, WatchedPaths
 from garrison.agent.states.module_serve import RESTART_SCAN, ScanDependencies, ScanModule
 from garrison.agent.states.table import ScannedRow, decode_reply, valid_text
 from garrison.config.sections.scans import SyscheckConfig
@@ -118,7 +118,8 @@ class IntegrityScanner(ScanModule):
             rows, config = await asyncio.to_thread(self._store.load)
         except StoreError as error:
             self._warn(
-                f"Changes since the last run are not reported, because the baseline is unreadable: {error}"
+                f"Changes since the last run are not reported, because the baseline is unreadable: {error}",
+                is_loss=True,
             )
             with contextlib.suppress(StoreError):  # each save reports a file that stays unusable
                 self._store.discard()
@@ -205,7 +206,10 @@ class IntegrityScanner(ScanModule):
             await self._send([started])
         self._paths = await asyncio.to_thread(WatchedPaths, self._config, self._watch)
         for pattern in self._paths.too_broad:
-            self._warn(f"The wildcards of '{pattern}' match too many paths. These paths are not watched.")
+            self._warn(
+                f"The wildcards of '{pattern}' match too many paths. These paths are not watched.",
+                is_loss=True,
+            )
         for path in [path for path, options in self._paths.roots.items() if options.whodata]:
             await self._audit.add_rule(path)
         self._unseen = set(self._table.rows)
@@ -262,11 +266,14 @@ class IntegrityScanner(ScanModule):
         old = table.rows.get(key)
         if found is not None and old is None and 0 < self._config.file_limit <= len(table.rows):
             self._warn(
-                f"The <file_limit> of {self._config.file_limit} is reached. Further files are not watched."
+                f"The <file_limit> of {self._config.file_limit} is reached. Further files are not watched.",
+                is_loss=True,
             )
             return
         if found is not None and found.content is not None and not table.has_room_for_copies:
             self._warn("The copies for report_changes fill their memory. Further files get no diff.")
+        if found is not None and found.is_too_large:
+            self._warn(f"'{key}' has no hashes, because it is larger than {MAX_HASHED_BYTES >> 20} MiB.")
         if (data := table.change(key, found, now)) is None:
             return
         if self._is_news(key, old):

@@ -36,6 +36,8 @@ class InventoryScanner(ScanModule):
         super().__init__(deps, "wazuh-modulesd:syscollector")
         self._config = config
         self._root = Path(config.root)
+        self._cuts: list[str] = []
+        """Sentences about limits that the reading thread has met."""
         self._tables = {name: ScannedInventoryTable(name) for name in KEY_COLUMNS}
 
     async def _scan_forever(self) -> None:
@@ -63,7 +65,9 @@ class InventoryScanner(ScanModule):
                     (table, await asyncio.to_thread(keyed_rows, table.name, await self._rows(table.name)))
                 )
             except OSError as error:
-                self._warn(f"The table {table.name} cannot be read and keeps its rows: {error}")
+                self._warn(f"The table {table.name} cannot be read and keeps its rows: {error}", is_loss=True)
+        while self._cuts:
+            self._warn(self._cuts.pop(), is_loss=True)
         for table, rows in found:
             await self._send(table.apply_scan(rows, at), self._config.max_eps)
         await self._send(
@@ -86,7 +90,7 @@ class InventoryScanner(ScanModule):
             listed = (
                 await _output("rpm", f"--dbpath={folder}", "-qa", "--qf", RPM_QUERY_FORMAT) if folder else ""
             )
-            return chain(software_load.read_packages(root), rpm_packages(listed))
+            return chain(software_load.read_packages(root, self._cuts.append), rpm_packages(listed))
         readers: dict[str, Callable[[], Iterable[Columns]]] = {
             "hwinfo": system_load.read_hardware,
             "osinfo": lambda: system_load.read_release(root),
@@ -97,7 +101,7 @@ class InventoryScanner(ScanModule):
             "processes": system_load.read_processes,
             "groups": lambda: accounts_load.read_groups(root),
             "users": lambda: accounts_load.read_users(root),
-            "browser_extensions": lambda: software_load.read_browser_extensions(root),
+            "browser_extensions": lambda: software_load.read_browser_extensions(root, self._cuts.append),
         }
         return readers[name]()
 

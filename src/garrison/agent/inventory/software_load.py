@@ -6,10 +6,10 @@ import contextlib
 import glob
 import hashlib
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import chain, filterfalse, islice
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -18,14 +18,18 @@ from garrison.agent.inventory.packages import apk_packages, dpkg_packages, packa
 from garrison.agent.inventory.tables import MAX_TEXT_CHARS, UNKNOWN, Columns
 from garrison.agent.states.file_load import optional_text, read_regular, required_text
 
+T = TypeVar("T")
+OnCut = Callable[[str], None]
+"""Gets a sentence about rows beyond a limit."""
+
 MAX_DATABASE_BYTES = 128 << 20
 """apk lists every file. Half of it may refuse a full desktop; twice as much doubles the peak of memory."""
 
 MAX_EXTENSIONS = 500
-"""Files and rows of one user. Half as many may miss some of many profiles; twice as many let a user prolong scans."""
+"""Extensions of one user. The inventory lacks further ones, and the agent reports that."""
 
 MAX_USER_PACKAGES = 2000
-"""Rows of one home folder. Half as many miss packages of developers; twice as many let a user send more rows."""
+"""Packages of one home folder. The inventory lacks further ones, and the agent reports that."""
 
 _DPKG, _APK = "var/lib/dpkg/status", "lib/apk/db/installed"
 _RPM = [
@@ -64,14 +68,25 @@ def rpm_database(root: Path) -> Path | None:
     return next(((root / name).parent for name in _RPM if (root / name).exists()), None)
 
 
-def read_packages(root: Path) -> Iterator[Columns]:
+def _first(items: Iterator[T], limit: int, what: str, on_cut: OnCut) -> Iterator[T]:
+    yield from islice(items, limit)
+    if next(items, None) is not None:
+        on_cut(f"The inventory has only the first {limit} {what}.")
+
+
+def read_packages(root: Path, on_cut: OnCut) -> Iterator[Columns]:
     """The packages of dpkg and apk, and those of Python and npm in their usual folders. Raises `OSError`."""
     for name, decode in ((_DPKG, dpkg_packages), (_APK, apk_packages)):
         if (root / name).exists():
             yield from decode(required_text(root / name, MAX_DATABASE_BYTES))
     yield from _language_packages(root, _matching(root, *_LIBRARIES))
     for home in _matching(root, "root", "home/*"):
-        yield from islice(_language_packages(root, _matching(home, *_USER_LIBRARIES)), MAX_USER_PACKAGES)
+        yield from _first(
+            _language_packages(root, _matching(home, *_USER_LIBRARIES)),
+            MAX_USER_PACKAGES,
+            f"packages of {home}",
+            on_cut,
+        )
 
 
 def _language_packages(root: Path, folders: Iterator[Path]) -> Iterator[Columns]:
@@ -97,11 +112,16 @@ def _language_packages(root: Path, folders: Iterator[Path]) -> Iterator[Columns]
                 )
 
 
-def read_browser_extensions(root: Path) -> Iterator[Columns]:
+def read_browser_extensions(root: Path, on_cut: OnCut) -> Iterator[Columns]:
     """The extensions of Firefox and of Chromium's family for each local user. Broken files are skipped."""
     for entry in account_entries(root):
         home = root / entry[5].lstrip("/")
-        for profile, row in islice(chain(_chromium(home), _firefox(home)), MAX_EXTENSIONS):
+        for profile, row in _first(
+            chain(_chromium(home, on_cut), _firefox(home, on_cut)),
+            MAX_EXTENSIONS,
+            f"extensions of {home}",
+            on_cut,
+        ):
             place = f"/{profile.relative_to(root)}"
             yield row | {
                 "user_id": entry[2],
@@ -110,9 +130,14 @@ def read_browser_extensions(root: Path) -> Iterator[Columns]:
             }
 
 
-def _chromium(home: Path) -> Iterator[tuple[Path, Columns]]:
+def _chromium(home: Path, on_cut: OnCut) -> Iterator[tuple[Path, Columns]]:
     for browser, folder in _CHROMIUM:
-        for path in islice(_matching(home / folder, "*/Extensions/*/*/manifest.json"), MAX_EXTENSIONS):
+        for path in _first(
+            _matching(home / folder, "*/Extensions/*/*/manifest.json"),
+            MAX_EXTENSIONS,
+            f"extensions of {home}",
+            on_cut,
+        ):
             manifest, content = _json(path)
             row: Columns = {
                 "browser_name": browser,
@@ -141,8 +166,13 @@ def _translated(manifest: dict[str, Any], member: str, folder: Path) -> str:
     return _text(messages, text[6:-2].lower(), "message") or text
 
 
-def _firefox(home: Path) -> Iterator[tuple[Path, Columns]]:
-    for path in islice(_matching(home, *(f"{each}/*/extensions.json" for each in _FIREFOX)), MAX_EXTENSIONS):
+def _firefox(home: Path, on_cut: OnCut) -> Iterator[tuple[Path, Columns]]:
+    for path in _first(
+        _matching(home, *(f"{each}/*/extensions.json" for each in _FIREFOX)),
+        MAX_EXTENSIONS,
+        f"profiles of {home}",
+        on_cut,
+    ):
         addons = _json(path)[0].get("addons")
         for addon in addons if isinstance(addons, list) else ():
             if name := _text(addon, "defaultLocale", "name"):

@@ -18,8 +18,7 @@ UNKNOWN = " "
 """The value of a text column that the host does not tell."""
 
 MAX_TEXT_CHARS = 4096
-"""Length of one column. Half of it cuts usual command lines of Java; with twice as much, a row of escaped characters
-may not fit into one message."""
+"""Length of one column, so that a row fits into one message. A longer text ends with `...`."""
 
 KEY_COLUMNS = {
     "hwinfo": ("board_serial",),
@@ -46,12 +45,16 @@ def scan_time(at: datetime) -> str:
     return at.strftime("%Y/%m/%d %H:%M:%S")
 
 
+def _shortened(text: str) -> str:
+    return text if len(text) <= MAX_TEXT_CHARS else text[: MAX_TEXT_CHARS - 3] + "..."
+
+
 def keyed_rows(table: str, found: Iterable[Columns]) -> dict[str, ScannedRow]:
     """The rows by key. Empty texts count for the checksum and are left out of the row."""
     rows = {}
     for raw in found:
         columns = {
-            name: valid_text(value)[:MAX_TEXT_CHARS] if isinstance(value, str) else value
+            name: _shortened(valid_text(value)) if isinstance(value, str) else value
             for name, value in raw.items()
         }
         sent = {name: value for name, value in columns.items() if value != ""}

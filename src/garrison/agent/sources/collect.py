@@ -24,7 +24,7 @@ from garrison.agent.sources.file_collect import FollowedFile, Owners, read_head
 from garrison.agent.sources.formats import COMMANDS, make_format
 from garrison.agent.sources.journal import JournalFilter
 from garrison.agent.sources.journal_collect import JournalSource
-from garrison.agent.sources.shared import LOGCOLLECTOR, LineFilter, SourceDependencies, pipeline
+from garrison.agent.sources.shared import LOGCOLLECTOR, LineFilter, LossReporter, SourceDependencies, pipeline
 from garrison.agent.sources.tail import (
     HEAD_BYTES,
     MAX_FILES,
@@ -101,6 +101,7 @@ class Collector:
         self._task_set = TaskSet("commands")
         self._running: set[int] = set()
         self._logged: set[str] = set()
+        self._losses = LossReporter(deps.log)
         self._without_sources_since: float | None = None
         self._started = deps.clock.now()
         self._span: tuple[CollectorStatistics, CollectorStatistics] | None = None
@@ -300,7 +301,7 @@ class Collector:
     def _add(self, path: str, config: LocalfileConfig) -> FollowedFile | None:
         if len(self._follows) >= MAX_FILES:
             text = f"More than {MAX_FILES} files match the configuration. The others are not followed."
-            self._log_once("WARNING", text)
+            self._losses.report_once(text)
             return None
         follow = FollowedFile(path, config, self._deps, self._owners)
         self._follows[path] = follow

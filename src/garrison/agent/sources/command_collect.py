@@ -9,11 +9,19 @@ import asyncio
 import contextlib
 import os
 import signal
+from collections import deque
 
 from garrison.agent.commands import AgentLogLine
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.sources.formats import OutFormatValues, apply_out_format, command_texts
-from garrison.agent.sources.shared import LOGCOLLECTOR, CommandStage, LineFilter, SourceDependencies, pipeline
+from garrison.agent.sources.shared import (
+    LOGCOLLECTOR,
+    CommandStage,
+    LineFilter,
+    LossReporter,
+    SourceDependencies,
+    pipeline,
+)
 from garrison.config.model import LocalfileConfig
 from garrison.wire.event_line import WireEvent, encode_event
 
@@ -21,7 +29,10 @@ CHUNK_BYTES = 65536
 """Halving it doubles the reads of long output; doubling it holds more memory for each read."""
 
 MAX_OUTPUT_BYTES = 1024 * 1024
-"""Halving it may cut the output of honest commands; doubling it lets one command fill the event buffer."""
+"""Output of one run. The command is then killed, and the agent reports the loss."""
+
+ROOM_POLL_S = 0.25
+"""Output that finds the event buffer full waits this long before the next try."""
 
 COMMAND_TIMEOUT_S = 60.0
 """Halving it may kill slow commands, such as a search of the disk; doubling it keeps hanging ones for longer."""
@@ -38,20 +49,31 @@ class CommandSource:
         self.bytes = 0
         self._deps = deps
         self._filter = LineFilter(config, deps.log)
+        self._losses = LossReporter(deps.log)
         self._stages = pipeline(config.command)
         self.due_at = float("-inf")
 
     async def run(self, now: float) -> None:
-        """Run the command once and offer its output; events are lost when the buffer is full."""
+        """Run the command once and offer its output, as fast as the buffer has room."""
         self.due_at = now + max(1.0, self.config.frequency_s)
         try:
-            output, _ = await run_pipeline(self._stages)
+            output, status = await run_pipeline(self._stages)
         except OSError as error:
             text = f"Command '{self.name}' could not be run: {error.strerror}"
             self._deps.log(AgentLogLine("ERROR", text, LOGCOLLECTOR))
             return
-        for printed in command_texts(self.config.log_format, self.name, output):
-            if self._filter.passes(printed):
+        if status is None:
+            limits = f"{COMMAND_TIMEOUT_S:g} s or {MAX_OUTPUT_BYTES} bytes"
+            self._losses.report_once(f"The output of command '{self.name}' is cut at {limits}.")
+        texts = deque(filter(self._filter.passes, command_texts(self.config.log_format, self.name, output)))
+        try:
+            while texts:
+                if self._deps.room() > 0:
+                    self._offer(texts.popleft())
+                else:
+                    await self._deps.clock.sleep(ROOM_POLL_S)
+        finally:
+            for printed in texts:  # the agent ends, and its spool keeps those that fit into the buffer
                 self._offer(printed)
 
     def _offer(self, text: bytes) -> None:
@@ -61,6 +83,7 @@ class CommandSource:
                 location=self.name, hostname=self._deps.hostname, timestamp=stamp, command=self.name
             )
             text = apply_out_format(self.config.out_format, text, place)
+        self._losses.note_event(self.name, text)
         self.events += 1
         self.bytes += len(text)
         location = self.name.encode("utf-8", "surrogateescape")

@@ -17,7 +17,7 @@ from pathlib import Path
 from garrison.agent.commands import AgentLogLine
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.sources.formats import EventText, Format, OutFormatValues, apply_out_format, make_format
-from garrison.agent.sources.shared import LOGCOLLECTOR, LineFilter, SourceDependencies
+from garrison.agent.sources.shared import LOGCOLLECTOR, LineFilter, LossReporter, SourceDependencies
 from garrison.agent.sources.tail import (
     HEAD_BYTES,
     Position,
@@ -63,6 +63,8 @@ class Generation:
         self.ready: deque[EventText] = deque()
         self.superseded_at: float | None = None
         self.read_at = 0.0
+        self.size = status.st_size
+        """The size at the last check that found no truncation."""
         self._mtime_ns = status.st_mtime_ns
         self._position: Position | None = None
 
@@ -137,7 +139,7 @@ class FollowedFile:
         self._location = os.fsencode(path)
         self._generations: deque[Generation] = deque()
         self._last_error = ""
-        self._has_binary_lines = False
+        self._losses = LossReporter(deps.log)
 
     # Where to start
 
@@ -150,8 +152,7 @@ class FollowedFile:
             if (descriptor := self._find(one)) is not None:
                 self._append(Generation(descriptor, one.offset, self._format(), one.target), now)
             else:
-                self._log(
-                    "WARNING",
+                self._losses.report(
                     f"The lines of file '{self.path}' after byte {one.offset} are lost: "
                     "the file was removed or rewritten before the agent could read them.",
                 )
@@ -234,7 +235,7 @@ class FollowedFile:
                 f"File '{self.path}' grew by more than max-size ({maximum} bytes) while the agent did not run. "
                 f"Skipping {skipped} bytes."
             )
-            self._log("WARNING", text)
+            self._losses.report(text)
 
     # Looking and reading
 
@@ -260,6 +261,8 @@ class FollowedFile:
             newest.superseded_at = None
             if newest.was_cut(status):
                 self._restart(newest)
+            else:
+                newest.size = status.st_size
             return status
         if newest is not None and newest.superseded_at is None:
             newest.superseded_at = now
@@ -290,8 +293,7 @@ class FollowedFile:
         self._owners[generation.device, generation.inode] = self
         self._generations.append(generation)
         if len(self._generations) > MAX_GENERATIONS:
-            self._log(
-                "WARNING",
+            self._losses.report(
                 f"File '{self.path}' was rotated {MAX_GENERATIONS} times before its lines could be sent. "
                 "The oldest lines are lost.",
             )
@@ -316,6 +318,8 @@ class FollowedFile:
 
     def _restart(self, cut: Generation) -> None:
         self._log("INFO", f"File '{self.path}' was truncated. Reading it from its start.")
+        if cut.ready or cut.size > cut.splitter.offset:
+            self._losses.report(f"File '{self.path}' was truncated before all of its lines could be sent.")
         descriptor = os.dup(cut.descriptor)
         cut.close()
         self._generations[-1] = Generation(descriptor, 0, self._format(), cut.target)
@@ -339,16 +343,22 @@ class FollowedFile:
                 for line in generation.splitter.feed(data):
                     if line.was_cut:
                         self._log("ERROR", too_long_text(self.path, line))
-                    generation.ready.extend(generation.format.feed(line))
+                    events = generation.format.feed(line)
+                    if not events and self.config.log_format == "json" and line.text.strip():
+                        self._losses.report_once(
+                            f"File '{self.path}' has lines that are no whole JSON object. These lines are not sent."
+                        )
+                    generation.ready.extend(events)
             elif self._is_done(generation, now):
                 for line in generation.splitter.finish():
                     generation.ready.extend(generation.format.feed(line))
                 generation.ready.extend(generation.format.finish())
             elif generation.is_overdue(now):
                 generation.ready.extend(generation.format.finish())
-        if generation.splitter.dropped and not self._has_binary_lines:
-            self._has_binary_lines = True
-            self._log("WARNING", f"File '{self.path}' has lines with a NUL byte. These lines are not sent.")
+        if generation.splitter.dropped:
+            self._losses.report_once(
+                f"File '{self.path}' has lines with a NUL byte. These lines are not sent."
+            )
         offered = 0
         while generation.ready and offered < room:
             text = generation.ready.popleft()
@@ -369,6 +379,7 @@ class FollowedFile:
         generation.offered_to = text.end
         if self.config.out_format:
             shown = apply_out_format(self.config.out_format, shown, self._place())
+        self._losses.note_event(self.path, shown)
         self.events += 1
         self.bytes += len(shown)
         event = encode_event(WireEvent(queue="1", location=self._location, text=shown))

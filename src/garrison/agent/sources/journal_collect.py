@@ -19,7 +19,7 @@ from garrison.agent.commands import AgentLogLine
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.sources.formats import OutFormatValues, apply_out_format
 from garrison.agent.sources.journal import Entry, JournalFilter, decode_entry, syslog_text
-from garrison.agent.sources.shared import LOGCOLLECTOR, LineFilter, SourceDependencies
+from garrison.agent.sources.shared import LOGCOLLECTOR, LineFilter, LossReporter, SourceDependencies
 from garrison.config.model import LocalfileConfig
 from garrison.config.sections.default_logs import JOURNALD
 from garrison.ground.log import printable
@@ -59,6 +59,7 @@ class JournalSource:
         self._lines: deque[bytes] = deque()
         self._waiting: deque[tuple[int, str]] = deque()
         self._logged = ""
+        self._losses = LossReporter(deps.log)
 
     @property
     def is_running(self) -> bool:
@@ -157,7 +158,7 @@ class JournalSource:
             self._partial.clear()
             if not self._is_skipping:
                 text = f"An entry of the systemd journal is larger than {MAX_ENTRY_BYTES} bytes. Ignoring it."
-                self._log("WARNING", text)
+                self._losses.report(text)
             self._is_skipping = True
         return len(data) == CHUNK_BYTES
 
@@ -182,6 +183,7 @@ class JournalSource:
             stamp = entry.at.astimezone().strftime("%b %d %H:%M:%S")
             place = OutFormatValues(location=JOURNALD, hostname=self._deps.hostname, timestamp=stamp)
             text = apply_out_format(block.config.out_format, text, place)
+        self._losses.note_event(JOURNALD, text)
         self.events += 1
         self.bytes += len(text)
         self._waiting.append((self.events, entry.cursor))

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from garrison.agent.commands import AgentLogLine
 from garrison.agent.connection.outgoing import QueuedEvent
+from garrison.agent.sources.tail import MAX_LINE_BYTES
 from garrison.config.model import LocalfileConfig
 from garrison.config.sections.log_pattern import LogPattern
 from garrison.ground.clock import Clock
@@ -29,6 +30,29 @@ class SourceDependencies:
     """Adds an event to the buffer; False when it was full and the event is lost."""
     room: Callable[[], int]
     """Number of events that may be offered now; 0 while the buffer is full or no manager is connected."""
+
+
+class LossReporter:
+    """Reports the lost data of one source to the log and the manager."""
+
+    def __init__(self, log: LogWriter) -> None:
+        self._log = log
+        self._reported: set[str] = set()
+
+    def report(self, text: str, level: str = "WARNING") -> None:
+        """Report a single loss."""
+        self._log(AgentLogLine(level, text, LOGCOLLECTOR, is_loss=True))
+
+    def report_once(self, text: str) -> None:
+        """Report a kind of loss that each line or run may repeat."""
+        if text not in self._reported:
+            self._reported.add(text)
+            self.report(text)
+
+    def note_event(self, source: str, text: bytes) -> None:
+        """Report that events are cut, if this one has the largest size."""
+        if len(text) >= MAX_LINE_BYTES:
+            self.report_once(f"Events of '{source}' are cut at {MAX_LINE_BYTES} bytes.")
 
 
 class LineFilter:

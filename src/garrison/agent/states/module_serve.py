@@ -102,7 +102,8 @@ class ScanModule(ABC):
                 return
             elif len(message) > MAX_MESSAGE_BYTES:
                 self._warn(
-                    f"A message is too long and is dropped: {message[:200].decode('utf-8', 'replace')}"
+                    f"A message is too long and is dropped: {message[:200].decode('utf-8', 'replace')}",
+                    is_loss=True,
                 )
             else:
                 self._sent += 1
@@ -114,10 +115,10 @@ class ScanModule(ABC):
     def _info(self, text: str) -> None:
         self._deps.log(AgentLogLine("INFO", printable(text, 500), self._program))
 
-    def _warn(self, text: str) -> None:
-        """Log `text` once, because each scan meets the same faults."""
+    def _warn(self, text: str, *, is_loss: bool = False) -> None:
+        """Log `text` once, because each scan meets the same faults. The manager gets it too with `is_loss`."""
         if len(self._warned) >= MAX_WARNINGS:
             self._warned.clear()
         if text not in self._warned:
             self._warned.add(text)
-            self._deps.log(AgentLogLine("WARNING", printable(text, 500), self._program))
+            self._deps.log(AgentLogLine("WARNING", printable(text, 500), self._program, is_loss))

@@ -59,7 +59,7 @@ class ModelScan:
     """The rows that all hosts start from."""
 
     def __init__(self) -> None:
-        self.packages = _repeated(read_packages(Path("/")), PACKAGES, "name")
+        self.packages = _repeated(read_packages(Path("/"), lambda cut: None), PACKAGES, "name")
         self.files = _repeated(_read_files(), FILES, "path")
         self.processes = _repeated(read_processes(), PROCESSES, "name")
 

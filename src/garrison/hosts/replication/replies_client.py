@@ -66,6 +66,8 @@ class HostReplies:
                 self._dumps.pop((agent, policy), None)
             elif is_own and len(self._dumps) < MAX_DUMPS:
                 self._dumps.setdefault((agent, policy), self._clock.monotonic() + DUMP_AFTER_S)
+            elif is_own:
+                self.dropped["answers"] += 1
         if is_own:
             for agent, message in outcome.answers:
                 self._queue(agent, message)

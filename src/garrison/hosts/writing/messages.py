@@ -33,9 +33,8 @@ from garrison.hosts.writing.reports import (
     text_in,
 )
 
-MAX_ADDRESSES = 256
-"""Addresses of one interface in a message of 4.1. Halved: a large server lacks some. Doubled: more work in one
-message."""
+MAX_ADDRESSES = 2048
+"""Addresses of one interface in a message of 4.1. A message with more is refused, and the status names the agent."""
 MAX_POLICY_ID = 256
 """Halved: policies with long ids are refused. Doubled: pending requests take more memory."""
 
@@ -189,7 +188,9 @@ def _old_interface(scan: str, interface: Members) -> Iterator[RowReport]:
         settings = object_in(interface, family)
         yield _old_row(tables.NETWORK_PROTOCOL, scan, settings | {"iface": name, "type": family.lower()})
         lists = {column: _texts(settings, column) for column in ("address", "netmask", "broadcast")}
-        for place in range(min(len(lists["address"]), MAX_ADDRESSES)):
+        if len(lists["address"]) > MAX_ADDRESSES:
+            raise PeerError(f"an interface has more than {MAX_ADDRESSES} addresses")
+        for place in range(len(lists["address"])):
             cells = {column: values[place] for column, values in lists.items() if place < len(values)}
             yield _old_row(tables.NETWORK_ADDRESS, scan, {"iface": name, "proto": proto, **cells})
 

@@ -81,6 +81,14 @@
     <description>An agent did not carry out an active response.</description>
     <group>active_response,</group>
   </rule>
+
+  <rule id="201510" level="7">
+    <if_sid>201500</if_sid>
+    <match>^ossec: Agent misses data: </match>
+    <options>no_ar</options>
+    <description>An agent has lost or cut some of its data.</description>
+    <group>data_loss,pci_dss_10.6.1,</group>
+  </rule>
 </group>
 
 <group name="ossec,agent_buffer,">

@@ -28,7 +28,7 @@ MAX_GAP_S = 600
 """An update deletes one row and inserts another. Halved, a slow scan makes an old finding look new. Doubled, a package
 that was removed and installed again more often counts as never removed."""
 MAX_FORMER_VERSIONS = 100
-"""Halved, `since` of a browser may be too late. Doubled, an agent that invents versions slows each of its findings."""
+"""Versions of a package that `since` follows back. `since_first_scan` then says that the finding may be older."""
 
 _WORST_FIRST = ("affected", "no data", "fixed", "not affected")
 _Versions = list[tuple[HostRow, list[JudgedPackage]]]
@@ -73,12 +73,12 @@ class HostDossier:
         return self._packages[package.name]
 
     def since(self, package: JudgedPackage, cve: str) -> tuple[int, bool]:
-        """Return the start of the unbroken line of affected versions, and whether that was the first scan."""
+        """Return the start of the unbroken line of affected versions, and True if it may have begun earlier."""
         start = min(self._as_of, self._scan.hosts.moment), False
-        for row, packages in self._versions(package):
+        for number, (row, packages) in enumerate(self._versions(package), 1):
             is_adjacent = (row.until or END_OF_TIME) + MAX_GAP_S * SECOND >= start[0] >= row.since
             if is_adjacent and any(cve in each.flaws for each in packages):
-                start = row.since, row.is_initial
+                start = row.since, row.is_initial or number == MAX_FORMER_VERSIONS
         return start
 
     def finding(self, package: JudgedPackage, cve: str) -> HostFinding:

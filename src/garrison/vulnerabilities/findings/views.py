@@ -87,6 +87,7 @@ class FleetViews:
                 hosts=hosts,
                 hosts_with_fix=_host_count(each for each in flaws if each.flaw.statement.fixed),
                 packages=sorted({each.package.source for each in flaws})[:10],
+                package_count=len({each.package.source for each in flaws}),
             )
             for worst, hosts, flaws in self._page(rows)
         ]
@@ -173,7 +174,8 @@ class FleetViews:
                 release=release,
                 source=source,
                 version=max((each.flaw.statement for each in flaws), key=lambda fix: fix.key).fixed,
-                packages=sorted({each.package.name for each in flaws})[:50],
+                packages=sorted({each.package.name for each in flaws})[:500],
+                package_count=len({each.package.name for each in flaws}),
                 hosts=_host_count(flaws),
                 findings=_finding_count(flaws),
                 exploited=_finding_count(each for each in flaws if each.flaw.details.kev),
