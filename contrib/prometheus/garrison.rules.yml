@@ -80,6 +80,21 @@ groups:
           summary: "{{ $labels.instance }} lost events"
           description: A process was killed. Read logs/ossec.log, and check the memory.
 
+      - alert: GarrisonDrops
+        expr: increase(garrison_dropped_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reached a limit and dropped data: {{ $labels.kind }}"
+          description: garrison cluster status names the remedy.
+
+      - alert: GarrisonSendersOverBudget
+        expr: increase(garrison_budget_waits_total[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} slows down senders"
+          description: garrison cluster status names them. They may drop events from their own buffers.
+
       - alert: GarrisonEventsNotAnalyzed
         expr: increase(garrison_failed_total[15m]) > 0
         labels: {severity: warning}

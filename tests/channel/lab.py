@@ -15,6 +15,7 @@ from garrison.channel.journal_store import EventJournal
 from garrison.channel.ports import AgentEvent, AgentServerDependencies
 from garrison.channel.server import AgentServer
 from garrison.config.model import InternalOptions, RemoteConfig
+from garrison.ground.limits.budget import Budget
 from garrison.ground.tasks import Stop, start
 from garrison.registry.model import Agent
 from garrison.wire import agent_message
@@ -48,6 +49,7 @@ class Node:
         tmp_path: Path,
         options: InternalOptions | None = None,
         journal: EventJournal | None = None,
+        node_budget: Budget | None = None,
         **config: Any,
     ) -> None:
         self.known = {agent.id: agent for agent in (WEB, DB, BY_ADDRESS)}
@@ -69,9 +71,11 @@ class Node:
         deps = AgentServerDependencies(
             keys=self, bundles=self, statuses=self, cluster=self, events=self,
             clock=self.clock, entropy=SeededEntropy(), counter_file=tmp_path / "rids/sender_counter",
-            journal=journal, after_written=self.unwritten.append,
+            journal=journal, after_written=self.unwritten.append, node_budget=node_budget or Budget(),
         )  # fmt: skip
-        usual = InternalOptions(remoted_response_timeout_s=5, garrison_admit_per_s=0)
+        usual = InternalOptions(
+            remoted_response_timeout_s=5, garrison_admit_per_s=0, garrison_agent_kb_per_s=0
+        )
         self.server = AgentServer(self.config, options or usual, deps)
 
     def agent(self, identity: str) -> Agent | None:

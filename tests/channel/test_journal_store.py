@@ -70,21 +70,26 @@ def test_a_full_disk_is_reported_and_the_journal_returns(tmp_path: Path) -> None
     with Path("/dev/full").open("wb") as full:
         os.dup2(full.fileno(), journal._descriptor)
     assert add(journal, b"no room") == add(journal, b"not tried")
-    assert "No space left on device" in journal.problem
+    assert "No space left on device" in journal.problem and not journal.has_room()
     asyncio.run(clock.advance(journal_store.RETRY_S))
+    assert journal.has_room()
     add(journal, b"after")
     journal.close()
     assert left(tmp_path) == [b"before", b"after"] and not journal.problem
 
 
-def test_the_size_is_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_journal_without_room_still_keeps_each_read(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(journal_store, "SEGMENT_BYTES", 1)
+    monkeypatch.setattr(journal_store, "MAX_UNRELEASED_BYTES", 1000)
     journal = journal_in(tmp_path)
     for _ in range(200):
         add(journal, b"line")
-    assert len(files(tmp_path)) == journal_store.MAX_SEGMENTS and "too many" in journal.problem
+    assert len(left(tmp_path)) == 200 and not journal.has_room() and not journal.problem
     journal.release(journal.position)
-    assert not files(tmp_path)
+    journal.close()
+    assert journal.has_room() and not files(tmp_path)
 
 
 def test_a_planted_link_in_shared_memory_gets_nothing(
@@ -96,6 +101,7 @@ def test_a_planted_link_in_shared_memory_gets_nothing(
     journal = journal_in(tmp_path, JournalMode.MEMORY)
     add(journal, b"line")
     assert "no folder of this user" in journal.problem and not any((tmp_path / "theirs").iterdir())
+    assert left(tmp_path) == [b"line"] and journal.has_room(), "the disk stands in"
 
 
 def test_one_sync_covers_many_reads(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -6,11 +6,15 @@ import random
 from pathlib import Path
 from unittest.mock import Mock
 
-from garrison.channel.intake_server import EventIntake
+import pytest
+
+from garrison.channel import journal_store
+from garrison.channel.intake_server import MAX_FULL_S, EventIntake
+from garrison.channel.receipt_server import EventReceipts
 from garrison.wire import control, receipts
 from garrison.wire.agent_message import MAX_MESSAGE_BYTES
 from tests.agent.test_against_manager import Relay, agent_running, lay_out
-from tests.channel.lab import WEB, Node, running, scene
+from tests.channel.lab import DB, WEB, Node, running, scene
 from tests.channel.test_journal_store import journal_in, left
 from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
@@ -43,11 +47,13 @@ def test_a_stock_agent_is_journaled_and_gets_no_receipt(tmp_path: Path) -> None:
 def test_many_waiting_agents_cause_few_checkpoints() -> None:
     async def play() -> None:
         host, deps = Mock(), Mock()
-        intake = EventIntake(host, deps, 1, Mock(), Mock(), on_overload=Mock(), on_recovery=Mock())
+        intake = EventIntake(
+            host, deps, 1, Mock(), Mock(), budgets=Mock(), peers=list, on_overload=Mock(), on_recovery=Mock()
+        )
         intake.receipts = noted = Mock()
         served: list[int] = []
         host.perform.side_effect = lambda *_: intake._scheduler.spend(1_000_000)  # one agent in each round
-        noted.checkpoint.side_effect = lambda _: served.append(host.perform.call_count)
+        noted.checkpoint.side_effect = lambda *_: served.append(host.perform.call_count)
         for _ in range(64):
             intake.continue_later(Mock(session=Mock(step_messages=1, step_bytes=1)))
         await until(lambda: host.perform.call_count == 64)
@@ -106,5 +112,40 @@ def test_our_agent_repeats_an_event_with_its_id_until_the_receipt(tmp_path: Path
                 log.write_text("second\n")
                 await until(lambda: node.write() or ids(b"second"))
         assert ids(b"first") == [ids(b"first")[0]] * 3 and ids(b"first")[0]
+
+    scene(play())
+
+
+def test_a_peer_that_is_never_idle_lets_the_journal_release_its_earlier_reads(tmp_path: Path) -> None:
+    journal, peer = journal_in(tmp_path), Mock(session=Mock(agent=WEB, has_backlog=False, closed=False))
+    peer.session.messages.last_number = b""
+    kept = EventReceipts(journal, lambda callback: callback(), lambda: None)
+    for read in (b"first", b"second", b"third"):
+        kept.keep(peer, [read], 1.0)
+        kept.checkpoint({peer}, (), 1.0)
+    assert left(tmp_path) == [b"third"]
+
+
+def test_a_full_journal_stops_all_agents_and_every_event_is_in_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(journal_store, "MAX_UNRELEASED_BYTES", 2000)
+
+    async def play() -> None:
+        async with running(Node(tmp_path, journal=journal_in(tmp_path))) as node:
+            web, db = [await StockAgent(agent).connect(node.port) for agent in (WEB, DB)]
+            assert await web.hello() == await db.hello() == control.ACK
+            web.send(*[b"1:log:early"] * 50)
+            await until(lambda: node.count == 50)
+            db.send(b"1:log:late")
+            peers = node.server.driver.handover.peers
+            assert not any(peer._transport and peer._transport.is_reading() for peer in peers)
+            await node.clock.advance(MAX_FULL_S)
+            assert node.server.driver.handover.reasons, "nothing was written for too long"
+            assert node.count == len(left(tmp_path)) == 50 and not node.server.report().problems
+            await until(lambda: node.write() or node.count == 51)
+            assert not node.server.driver.handover.reasons
+            web.close()
+            db.close()
 
     scene(play())

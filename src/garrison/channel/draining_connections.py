@@ -15,7 +15,7 @@ Source: spec/agent-channel.md 4.1, 4.4.
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Callable, Container
+from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Generic, TypeVar
@@ -76,18 +76,18 @@ class DrainingConnections(Generic[P]):
         self._asked.pop(peer, None)
 
     def due(
-        self, now: float, is_busy: Callable[[P], bool], unread: Container[P] = ()
+        self, now: float, is_busy: Callable[[P], bool], is_unread: Callable[[P], bool] = lambda peer: False
     ) -> list[tuple[P, DepartureStep]]:
         """Returns the steps that are due now.
 
-        `is_busy` is true for a peer with messages that still wait here. `unread` holds the peers that this node does not
-        read now: their time begins when it reads them again.
+        `is_busy` is true for a peer with messages that still wait here. `is_unread` is true for a peer that this node
+        does not read now: its time begins when the node reads it again.
         """
         steps = []
         for peer, departure in self._asked.items():
             if now - departure.asked_at < HALF_CLOSE_AFTER_S:
                 break
-            if peer in unread:
+            if is_unread(peer):
                 departure.read_since = now
             read_s = now - departure.read_since
             if read_s >= CLOSE_AT_LAST_S or (read_s >= CLOSE_AFTER_S and not is_busy(peer)):

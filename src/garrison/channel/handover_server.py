@@ -20,6 +20,7 @@ from garrison.channel.listen_server import AgentPort
 from garrison.channel.peer_server import Peer, PeerHost, TcpPeer
 from garrison.channel.ports import AgentServerDependencies
 from garrison.channel.request_client import Requests
+from garrison.channel.sender_budgets import BURST_S
 from garrison.channel.status_server import StatusReporter
 from garrison.ground.log import ProgramAdapter
 from garrison.registry.model import Agent
@@ -115,7 +116,9 @@ class AgentHandover:
         reads, quiet_checks = intake.reads, 0
         while any(peer.session.is_greeted for peer in self.peers) and quiet_checks < MAX_QUIET_CHECKS:
             await asyncio.sleep(CHECK_AT_END_S)
-            is_quiet = intake.reads == reads and not (intake.paused or any(map(intake.is_busy, self.peers)))
+            is_quiet = intake.reads == reads and not any(
+                intake.is_unread(peer) or intake.is_busy(peer) for peer in self.peers
+            )
             reads, quiet_checks = intake.reads, quiet_checks + 1 if is_quiet else 0
             if asyncio.get_running_loop().time() >= ends_at:
                 log.warning("Some agents went on sending until this node ended: their last lines are lost.")
@@ -228,7 +231,7 @@ class AgentHandover:
         if self._port.datagrams is not None:
             self._port.datagrams.sweep(now)
         self.redirected.forget_old(now)
-        for peer, step in self._draining.due(now, self._intake.is_busy, self._intake.paused):
+        for peer, step in self._draining.due(now, self._intake.is_busy, self._intake.is_unread):
             if step is DepartureStep.HALF_CLOSE:
                 peer.half_close()
                 continue
@@ -241,7 +244,14 @@ class AgentHandover:
         if isinstance(peer, TcpPeer):
             self.peers.discard(peer)
             self._lingering.pop(peer, None)
+            self._refuse_debtor(peer)
         self.forget(peer)
+
+    def _refuse_debtor(self, peer: TcpPeer) -> None:
+        """Refuses an agent until its debt is paid, because the end of a connection processes all its data at once."""
+        agent, now = peer.session.agent, self._host.now()
+        if agent is not None and (debt_s := self._intake.budgets.debt_s(agent.id, now)) > BURST_S:
+            self.redirected.turn_away(agent.id, now + debt_s - BURST_S)
 
     def forget(self, peer: Peer) -> None:
         """Drops the connection's state, and frees its agent's place."""

@@ -3,21 +3,27 @@
     receive ──▶ process_received ──▶ the session ──▶ deliver ──▶ pass_on ──▶ EventSink
 
 Reads are collected for some milliseconds and processed together. When the node has no room for more events, the
-connections that sent them are not read until there is room again.
+connections that sent them are not read until there is room again. While the event journal is full, no connection is
+read. An agent over its budget waits alone.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from functools import partial
 
+from garrison.channel.journal_store import MAX_DATAGRAM_BYTES, EventJournal
 from garrison.channel.peer_server import Peer, PeerHost, TcpPeer
 from garrison.channel.ports import AgentEvent, AgentServerDependencies
 from garrison.channel.receipt_server import EventReceipts
+from garrison.channel.sender_budgets import SenderBudgets
 from garrison.channel.status_server import StatusReporter
+from garrison.ground.clock import finish_alarm
 from garrison.ground.limits.scheduler import FairScheduler
 from garrison.ground.log import ProgramAdapter
 from garrison.ground.tasks import TaskSet, first_of
+from garrison.registry.model import Agent
 
 MAX_FULL_S = 10.0
 """Time without room for events until agents are handed over. Halving it moves agents after a short peak of load;
@@ -49,6 +55,7 @@ class EventIntake:
     """Everything between the sockets of agents and the node's event sink.
 
     `on_overload` is called when there was no room for `MAX_FULL_S`, `on_recovery` each time there is room again.
+    `peers` returns all TCP connections.
     """
 
     def __init__(
@@ -59,6 +66,8 @@ class EventIntake:
         reports: StatusReporter,
         task_set: TaskSet,
         *,
+        budgets: SenderBudgets,
+        peers: Callable[[], Iterable[TcpPeer]],
         on_overload: Callable[[], None],
         on_recovery: Callable[[], None],
     ) -> None:
@@ -67,6 +76,8 @@ class EventIntake:
         self._queue_size = queue_size
         self._reports = reports
         self._task_set = task_set
+        self.budgets = budgets
+        self._peers = peers
         self._on_overload = on_overload
         self._on_recovery = on_recovery
         self._scheduler: FairScheduler[Peer] = FairScheduler()
@@ -87,6 +98,10 @@ class EventIntake:
         self._overflow_bytes = 0
         self.paused: set[Peer] = set()
         """Peers that are not read because their events found no room."""
+        self._slowed: dict[Peer, asyncio.Future[None]] = {}
+        """Peers that are over a budget, each with the alarm that ends its wait."""
+        self._has_budgets = True
+        self._is_journal_full = False
         self.reads = 0
         self.dropped_events = 0
 
@@ -99,7 +114,8 @@ class EventIntake:
             self._received_at = self._host.at()
         envelopes = peer.session.split(data)
         if envelopes and self.receipts is not None:
-            self.receipts.keep(peer, envelopes, self._received_at)
+            self.receipts.keep(peer, envelopes, self._received_at, is_gathered=peer in self._received)
+            self._check_journal()
         self._received.setdefault(peer, []).extend(envelopes)
         self.reads += 1
         self._received_frames += len(envelopes)
@@ -110,8 +126,45 @@ class EventIntake:
 
     def keep_datagram(self, peer: Peer, envelope: bytes, at: float) -> None:
         """Stores a datagram with an event in the journal."""
-        if self.receipts is not None:
+        if self.receipts is not None and not self._drops_datagrams(peer):
             self.receipts.keep(peer, [envelope], at)
+            self._check_journal()
+
+    def _drops_datagrams(self, peer: Peer) -> bool:
+        """True while neither the journal nor the budgets allow another event of this peer over UDP."""
+        journal, agent = self._deps.journal, peer.session.agent
+        if self._is_journal_full and journal is not None and journal.unreleased_bytes >= MAX_DATAGRAM_BYTES:
+            return True
+        return self._has_budgets and agent is not None and self.budgets.is_over(agent.id, self._host.now())
+
+    def _check_journal(self) -> None:
+        """Stops reading from all agents when the journal has no room. Their data that was read is still processed."""
+        journal = self._deps.journal
+        if journal is not None and not self._is_journal_full and not journal.has_room():
+            self._is_journal_full = True
+            for peer in self._peers():
+                if peer.session.is_greeted:
+                    self.read_on(peer)
+            self._task_set.start(self._resume_when_journal_has_room(journal), name="journal room")
+
+    async def _resume_when_journal_has_room(self, journal: EventJournal) -> None:
+        """A node that still writes events is only busy. Without any progress, it hands its agents over."""
+        assert self.receipts is not None
+        waits = TaskSet("journal room")
+        try:
+            room, confirmed = waits.start(journal.room(), name="room"), self.receipts.confirmed
+            while await first_of(room, self._deps.clock.sleep(MAX_FULL_S)) is not room:
+                if confirmed == self.receipts.confirmed:
+                    self._on_overload()
+                confirmed = self.receipts.confirmed
+        finally:
+            await waits.end()
+        self._is_journal_full = False
+        for peer in sorted(self._peers(), key=lambda peer: peer.last_valid_at):  # the longest wait ends first
+            if peer.session.is_greeted:
+                self.read_on(peer)
+        if not self._is_full:
+            self._on_recovery()
 
     def process_received(self) -> None:
         """Processes all data that was kept."""
@@ -143,7 +196,7 @@ class EventIntake:
 
     def continue_later(self, peer: Peer) -> None:
         """Processes the rest of the peer's messages in a later turn."""
-        if peer not in self.paused:
+        if peer not in self.paused and peer not in self._slowed:
             self._scheduler.wait(peer)
             self._schedule_round()
 
@@ -158,7 +211,7 @@ class EventIntake:
         now, at = self._host.now(), self._host.at()
         while (peer := self._scheduler.next()) is not None:
             self._turns_since_checkpoint += 1
-            if peer not in self.paused:
+            if peer not in self.paused and peer not in self._slowed:
                 effects = peer.session.go_on(now, at)
                 self._scheduler.spend_step(peer.session.step_messages, peer.session.step_bytes)
                 self._host.perform(peer, effects)
@@ -172,11 +225,17 @@ class EventIntake:
 
     def read_on(self, peer: Peer) -> None:
         """Reads from the peer, unless its earlier messages are still waiting."""
-        is_held_up = self.is_busy(peer) or peer in self.paused
+        is_held_up = self.is_busy(peer) or self.is_unread(peer)
         if is_held_up and not peer.session.is_questioned:
             peer.pause()
         else:
             peer.resume()
+
+    def is_unread(self, peer: Peer) -> bool:
+        """True while the peer waits for this node: for room, for the journal, or for a budget."""
+        return (
+            peer in self.paused or peer in self._slowed or (self._is_journal_full and peer.session.is_greeted)
+        )
 
     def is_busy(self, peer: Peer) -> bool:
         """True while messages of the peer wait to be processed."""
@@ -187,11 +246,57 @@ class EventIntake:
         self.paused.discard(peer)
         self._senders.discard(peer)
         self._scheduler.leave(peer)
+        if (alarm := self._slowed.pop(peer, None)) is not None:
+            alarm.cancel()
+
+    # -- budgets ------------------------------------------------------------------------------------------------
+
+    def _spend(self, peer: Peer, events: tuple[AgentEvent, ...]) -> None:
+        """Counts the events, and stops processing the peer's data while it is over a budget."""
+        agent, size_bytes = events[0].agent, 0
+        for event in events:
+            size_bytes += len(event.text) + len(event.location)
+        if not (wait_s := self.budgets.spend(agent.id, len(events), size_bytes, self._host.now())):
+            return
+        self._note_excess(agent)
+        if not (peer.is_udp or peer in self._slowed or peer.session.closed):
+            alarm = self._slowed[peer] = self._deps.clock.alarm(wait_s)
+            alarm.add_done_callback(partial(self._end_wait, peer))
+            peer.pause()
+
+    def _note_excess(self, agent: Agent) -> None:
+        def alert(text: str) -> None:
+            log.warning("Agent '%s' (%s) sends more than its budget allows.", agent.name, agent.id)
+            self._events.append(AgentEvent(agent, "1", b"wazuh-remoted", text.encode(), self._host.at()))
+            self._schedule_round()
+
+        self.budgets.note_excess(agent.id, f"agent {agent.id} ({agent.name})", self._host.now(), alert)
+
+    def _end_wait(self, peer: Peer, alarm: asyncio.Future[None]) -> None:
+        if self._slowed.get(peer) is alarm:
+            del self._slowed[peer]
+            self._go_on(peer)
+
+    def _go_on(self, peer: Peer) -> None:
+        if peer.session.has_backlog:
+            self.continue_later(peer)
+        else:
+            self.read_on(peer)
+
+    def lift_budgets(self) -> None:
+        """Reads all peers at full speed from now on, because the node ends and their data would be lost."""
+        self._has_budgets = False
+        for alarm in self._slowed.values():
+            finish_alarm(alarm)
 
     # -- events -------------------------------------------------------------------------------------------------
 
     def deliver(self, peer: Peer, events: tuple[AgentEvent, ...]) -> None:
-        """Takes events. Events that came over UDP are dropped beyond MAX_UDP_OVERFLOW_BYTES without room."""
+        """Takes events. Events that came over UDP are dropped beyond MAX_UDP_OVERFLOW_BYTES without room, and as in
+        `_drops_datagrams`."""
+        if peer.is_udp and self._drops_datagrams(peer):
+            self.dropped_events += len(events)
+            return
         if peer.is_udp and self._is_full:
             if self._overflow_bytes >= MAX_UDP_OVERFLOW_BYTES:
                 self.dropped_events += len(events)
@@ -205,6 +310,8 @@ class EventIntake:
         self._schedule_round()
         self._events += events
         self._senders.add(peer)
+        if self._has_budgets:
+            self._spend(peer, events)
         if len(self._events) >= MAX_GATHERED:
             self.pass_on()
 
@@ -228,7 +335,7 @@ class EventIntake:
         self.pass_on()
         self._turns_since_checkpoint = 0
         if self.receipts is not None:
-            self.receipts.checkpoint(self._received)
+            self.receipts.checkpoint(self._received, self._slowed, self._host.at())
 
     def _count(self) -> None:
         """Reports the total. A frame that waits counts as one event, because nearly all frames are events."""
@@ -248,8 +355,6 @@ class EventIntake:
         self._is_full, self._overflow_bytes = False, 0
         paused, self.paused = self.paused, set()
         for peer in paused:
-            if peer.session.has_backlog:
-                self.continue_later(peer)
-            else:
-                self.read_on(peer)
-        self._on_recovery()
+            self._go_on(peer)
+        if not self._is_journal_full:
+            self._on_recovery()

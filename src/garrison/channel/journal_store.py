@@ -29,18 +29,22 @@ from garrison.config.memory_names_store import SHARED_MEMORY, memory_paths
 from garrison.config.model import JournalMode
 from garrison.ground.clock import Clock
 from garrison.ground.files import sync_folder
-from garrison.ground.tasks import start
+from garrison.ground.tasks import first_of, start
 
 JOURNAL_FORMAT = 1
 
 SEGMENT_BYTES = 256 << 10
 """Half creates files twice as often; twice keeps more finished records, and makes a fatal event harder to find."""
 
-MAX_SEGMENTS = 128
-"""Half stops the journal sooner while alerts cannot be written; twice fills the shared memory of a container."""
+MAX_UNRELEASED_BYTES = 8 << 20
+"""Data of one writer whose events are not written yet. The node then reads no more until half of it is written."""
+
+MAX_DATAGRAM_BYTES = 24 << 20
+"""The same for agents over UDP, which cannot be slowed down: their events are then dropped and counted. All writers
+together fit into the 64 MiB of shared memory that a container has."""
 
 RETRY_S = 10.0
-"""Pause after a failed write. Half writes more lines to the log; twice leaves more events without the journal."""
+"""Pause after a failed write, before the journal tries that folder again."""
 
 CHECK_EVERY_S = 1.0
 """Time between checks that the open file still exists. Half takes more system calls; twice leaves more events without
@@ -89,10 +93,15 @@ class _WrittenSegment:
 
 
 class EventJournal:
-    """The journal of one writer. A failure never stops events: they go on without it, and `problem` says so."""
+    """The journal of one writer. The writer stops reading while `has_room` is false.
+
+    When shared memory fails, the journal goes on in `queue/`. When no folder works, it has no room. `problem` says both.
+    """
 
     def __init__(self, home: Home, mode: int, writer: str, clock: Clock) -> None:
-        self._folder = journal_folder(home, mode)
+        self._home, self._mode = home, mode
+        self._folders = list(dict.fromkeys([journal_folder(home, mode), home.event_journal]))
+        self._folder = self._folders[0]
         self._is_off, self._syncs = mode == JournalMode.OFF, mode == JournalMode.SYNCED
         self._writer = writer
         self._clock = clock
@@ -100,30 +109,68 @@ class EventJournal:
         self._segments: deque[_WrittenSegment] = deque()
         self._descriptor = -1
         self._full_at = self._released = 0
-        self._retry_at = self._checked_at = float("-inf")
+        self._checked_at = float("-inf")
+        self._retry_at: dict[Path, float] = {}
+        """The folders that failed, each with the monotonic time of its next try."""
         self._syncing: asyncio.Task[None] | None = None
+        self._has_released = asyncio.Event()
+        self._held: EventJournal | None = None
         self.position = 0
         """The bytes of all records so far."""
         self.problem = ""
 
-    def append(self, source: str, at: float, messages: Sequence[bytes], *, is_sealed: bool) -> None:
-        """Store one read; see `JournalRecord`. `at` is in seconds since 1970."""
-        try:
-            if abs(at - self._checked_at) >= CHECK_EVERY_S:
-                self._checked_at = at
-                self._forget_deleted()
-            if self.position >= self._full_at and not self._begin_segment():
-                return
-            body = _encode((is_sealed, source, at, messages))
-            record = _RECORD.pack(len(body), zlib.crc32(body)) + body
-            if os.write(self._descriptor, record) < len(record):
-                raise OSError("No space left on device")
-        except OSError as error:
-            self._fail(error)
-            return
+    def held(self) -> EventJournal:
+        """The journal for data that waits for its sender's budget. Here it would keep all later records from release."""
+        if self._held is None:
+            self._held = EventJournal(self._home, self._mode, f"held-{self._writer}", self._clock)
+        return self._held
+
+    def append(self, source: str, at: float, messages: Sequence[bytes], *, is_sealed: bool) -> bool:
+        """Store one read, also without room; see `JournalRecord`. `at` is in seconds since 1970. True on success."""
+        if self._is_off:
+            return False
+        body = _encode((is_sealed, source, at, messages))
+        record = _RECORD.pack(len(body), zlib.crc32(body)) + body
+        while True:
+            try:
+                if abs(at - self._checked_at) >= CHECK_EVERY_S:
+                    self._checked_at = at
+                    self._forget_deleted()
+                if self.position >= self._full_at and not self._begin_segment():
+                    return False
+                if os.write(self._descriptor, record) < len(record):
+                    raise OSError("No space left on device")
+                break
+            except OSError as error:
+                self._fail(error)  # the next turn takes another folder, or finds none
         if self._syncs and self._syncing is None:
             self._syncing = start(self._sync(self.position), name="journal")
         self.position += len(record)
+        return True
+
+    @property
+    def unreleased_bytes(self) -> int:
+        """The bytes of the records whose events are not written yet."""
+        return self.position - self._released
+
+    def has_room(self) -> bool:
+        """True while the writer may read more."""
+        return self.position - self._released < MAX_UNRELEASED_BYTES and (
+            not self._retry_at or self._is_writable()
+        )
+
+    async def room(self) -> None:
+        """Return when the journal works and is at most half full, so that readers do not start and stop all the time."""
+        while self.unreleased_bytes > MAX_UNRELEASED_BYTES // 2 or not self.has_room():
+            self._has_released.clear()
+            await first_of(self._has_released.wait(), self._clock.sleep(RETRY_S))
+
+    def _is_writable(self) -> bool:
+        try:
+            return self._descriptor >= 0 or self._begin_segment()
+        except OSError as error:
+            self._fail(error)
+            return self._is_writable()
 
     def _forget_deleted(self) -> None:
         if self._descriptor >= 0 and not os.fstat(self._descriptor).st_nlink:
@@ -133,12 +180,14 @@ class EventJournal:
             self._segments.clear()
 
     def _begin_segment(self) -> bool:
-        if self._is_off or self._clock.monotonic() < self._retry_at:
+        """Open a new file in the first folder that may work; False when there is none."""
+        now = self._clock.monotonic()
+        folder = next((folder for folder in self._folders if now >= self._retry_at.get(folder, now)), None)
+        if folder is None:
             return False
         self._close()
+        self._folder = folder
         self._delete_released()
-        if len(self._segments) >= MAX_SEGMENTS:
-            raise OSError("too many events wait for the alert files")
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         check_owner(self._folder)
         self._serial += 1
@@ -146,10 +195,13 @@ class EventJournal:
         self._descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
         self._segments.append(_WrittenSegment(path, self.position))
         os.write(self._descriptor, _HEADER.pack(JOURNAL_FORMAT, 0, 0, 0))
+        if folder != self._folders[0]:
+            self._retry_at.pop(folder, None)
         self._full_at = self.position + SEGMENT_BYTES
-        if self.problem:
+        if self.problem and folder == self._folders[0]:
             log.info("The event journal is written again.")
-        self.problem = ""
+            self.problem = ""
+            self._retry_at.clear()
         return True
 
     def release(self, position: int) -> None:
@@ -157,6 +209,7 @@ class EventJournal:
         if position <= self._released:
             return
         self._released = position
+        self._has_released.set()
         try:
             self._delete_released()
             if not self._segments:
@@ -191,13 +244,14 @@ class EventJournal:
 
     def _fail(self, error: OSError) -> None:
         self._close()
-        self._retry_at = self._clock.monotonic() + RETRY_S
-        reason = f"{self._folder}: {error.strerror or error}"
-        if not self.problem:
-            log.error(
-                "The event journal is not written, so a kill of this node would lose events: %s", reason
-            )
-        self.problem = f"its event journal is not written, so a kill would lose events: {reason}"
+        self._retry_at[self._folder] = self._clock.monotonic() + RETRY_S
+        if self._folder == self._folders[-1]:
+            state = "its event journal is not written, so it reads no events"
+        else:
+            state = "its event journal is on the disk, because shared memory fails"
+        if not self.problem.startswith(state):
+            log.error("The event journal cannot be written in %s: %s", self._folder, error.strerror or error)
+        self.problem = f"{state}: {self._folder}: {error.strerror or error}"
 
     def _close(self) -> None:
         descriptor, self._descriptor, self._full_at = self._descriptor, -1, 0
@@ -206,6 +260,8 @@ class EventJournal:
 
     def close(self) -> None:
         """Close the journal. Records that are not released stay for the next start."""
+        if self._held is not None:
+            self._held.close()
         if self._syncing is not None:
             self._syncing.cancel()
         try:

@@ -10,7 +10,7 @@ import socket
 import struct
 import sys
 import termios
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from typing import Protocol, cast
 
 from garrison.channel.ports import AgentEvent
@@ -118,6 +118,8 @@ class PeerHost(Protocol):
     rules: Rules
     udp_rules: Rules
     send_buffer_bytes: int
+    dropped: Counter[str]
+    """Losses since the start, by kind; see `IntakeReport`."""
 
     @property
     def admission(self) -> PeerAdmission: ...
@@ -312,6 +314,7 @@ class TcpPeer(asyncio.Protocol):
         if transport is None or transport.is_closing() or self._is_half_closed:
             return False
         if not self.has_room():
+            self._host.dropped["messages_to_agents"] += 1
             self._host.log_line(
                 self.source, logging.WARNING, "Package dropped. Could not append data into buffer."
             )
@@ -488,6 +491,7 @@ class UdpPeers(asyncio.DatagramProtocol):
         """Forgets agents that were silent for `UDP_IDLE_S`, and reports datagrams that the kernel dropped."""
         if (lost := dropped_datagrams(self._socket) - self._dropped) > 0:
             self._dropped += lost
+            self._host.dropped["agent_datagrams"] += lost
             text = f"{lost} datagrams of agents were lost, because they came faster than they were read. Use TCP."
             self._host.log_line("UDP", logging.WARNING, text)
         while self._peers:

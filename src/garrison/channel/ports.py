@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Annotated, Protocol
 
@@ -12,6 +13,7 @@ from msgspec import Meta, Struct
 from garrison.channel.journal_store import EventJournal
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
+from garrison.ground.limits.budget import Budget
 from garrison.ground.questions import Count
 from garrison.registry.model import Agent
 from garrison.wire.counters import Counters
@@ -46,6 +48,23 @@ class AgentTraffic(Struct, frozen=True):
     request: Count = 0
     shutdown: Count = 0
     startup: Count = 0
+
+
+class IntakeReport(Struct, frozen=True):
+    """The losses of a server since its start by kind, the waits of senders for a budget, and its present problems."""
+
+    dropped: Mapping[str, Count] = {}
+    waits: Count = 0
+    problems: tuple[str, ...] = ()
+
+
+def joined_reports(reports: Sequence[IntakeReport]) -> IntakeReport:
+    """One report for several servers."""
+    dropped: Counter[str] = Counter()
+    for report in reports:
+        dropped.update(report.dropped)
+    problems = dict.fromkeys(problem for report in reports for problem in report.problems)
+    return IntakeReport(dict(dropped), sum(report.waits for report in reports), tuple(problems))
 
 
 class AgentKeys(Protocol):
@@ -164,3 +183,6 @@ class AgentServerDependencies:
     """Without it, the server also offers no receipts."""
 
     after_written: AfterWritten = lambda callback: None
+
+    node_budget: Budget = field(default_factory=Budget)
+    """This server's part of `<limits><eps>`."""

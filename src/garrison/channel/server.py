@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 
 from garrison.channel.listen_server import AgentPort
-from garrison.channel.ports import AgentServerDependencies, AgentTraffic
+from garrison.channel.ports import AgentServerDependencies, AgentTraffic, IntakeReport
 from garrison.channel.request_client import CANNOT_SEND
 from garrison.channel.session_server import SessionDriver
 from garrison.config.model import InternalOptions, RemoteConfig
@@ -58,6 +58,7 @@ class AgentServer:
                 await self._tick()
         finally:
             self._handover.reasons.add(ENDING)
+            self.driver.intake.lift_budgets()
             self._handover.end_all()
             await self._handover.read_to_the_end()
             await self._end()
@@ -77,6 +78,7 @@ class AgentServer:
         now = self.driver.now()
         self.driver.admission.expire(now)
         self._handover.expire(now)
+        self.driver.intake.budgets.forget_idle(now)
         self.driver.counters.flush()
         self.driver.log_summaries()
         if self.driver.intake.receipts is not None:
@@ -123,6 +125,18 @@ class AgentServer:
     def dropped_events(self) -> int:
         """Number of events that came over UDP and found no room."""
         return self.driver.intake.dropped_events
+
+    def report(self) -> IntakeReport:
+        """The losses, waits and problems of this server."""
+        budgets, journal = self.driver.intake.budgets, self._deps.journal
+        problems = budgets.problems(self.driver.now())
+        if journal is not None:
+            problems += filter(None, (journal.problem, journal.held().problem))
+        return IntakeReport(
+            {**self.driver.dropped, "agent_events_over_udp": self.dropped_events()},
+            budgets.waits,
+            tuple(problems),
+        )
 
     # -- orders -------------------------------------------------------------------------------------------------
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 
 from garrison.channel.admission_server import AgentAdmission
@@ -17,6 +18,7 @@ from garrison.channel.protocol import effects as effects_of
 from garrison.channel.protocol.effects import Effect
 from garrison.channel.protocol.message_reader import Rules
 from garrison.channel.request_client import Requests
+from garrison.channel.sender_budgets import SenderBudgets
 from garrison.channel.status_server import StatusReporter
 from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.ground.log import ProgramAdapter
@@ -53,6 +55,7 @@ class SessionDriver:
         self.rules = self._make_rules(is_udp=False)
         self.udp_rules = self._make_rules(is_udp=True)
         self.send_buffer_bytes = options.remoted_send_buffer_size
+        self.dropped = Counter({"agent_datagrams": 0, "messages_to_agents": 0})
         is_shared = deps.claims is not None
         self._sent_counters = CounterStore(deps.counter_file, is_shared=is_shared)
         self.task_set = TaskSet("channel")
@@ -72,6 +75,10 @@ class SessionDriver:
             config.queue_size,
             self.reports,
             self.task_set,
+            budgets=SenderBudgets(
+                "agent", options.garrison_agent_eps, options.garrison_agent_kb_per_s, deps.node_budget
+            ),
+            peers=lambda: self.handover.peers,
             on_overload=lambda: self.handover.hand_over(NO_ROOM),
             on_recovery=lambda: self.handover.take_agents(NO_ROOM),
         )

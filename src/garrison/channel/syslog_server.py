@@ -1,7 +1,8 @@
 """Receives syslog from senders without an agent: one `<remote>` block with `<connection>syslog`.
 
 The address of a sender is the location of its events. Only configured addresses and networks may send. TCP senders are
-not read while there is no room for events. UDP senders cannot be slowed down, so lost datagrams are counted and logged.
+not read while there is no room for events, or while they are over their budget. UDP senders cannot be slowed down, so
+lost datagrams are counted and logged.
 Source: spec/agent-channel.md 8.6; spec/analysis-3-outputs.md (syslog input).
 """
 
@@ -17,8 +18,11 @@ from typing import Protocol, cast
 from garrison.channel.listen_server import open_socket
 from garrison.channel.peer_log_limit import PeerLogLimit
 from garrison.channel.peer_server import dropped_datagrams
+from garrison.channel.ports import IntakeReport
+from garrison.channel.sender_budgets import SenderBudgets
 from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.ground.clock import Clock
+from garrison.ground.limits.budget import Budget
 from garrison.ground.log import ProgramAdapter
 from garrison.ground.tasks import Stop, TaskSet, pause
 from garrison.wire.syslog_frame import MAX_MESSAGE_BYTES, Framing, SyslogStream, messages_of
@@ -102,7 +106,18 @@ def plain_address(text: str) -> str:
 class SyslogServer:
     """Serves one `<remote>` block."""
 
-    def __init__(self, config: RemoteConfig, options: InternalOptions, sink: LineSink, clock: Clock) -> None:
+    def __init__(
+        self,
+        config: RemoteConfig,
+        options: InternalOptions,
+        sink: LineSink,
+        clock: Clock,
+        node_budget: Budget | None = None,
+    ) -> None:
+        self._budgets = SenderBudgets(
+            "syslog", options.garrison_syslog_eps, options.garrison_syslog_kb_per_s, node_budget or Budget()
+        )
+        self._is_ending = False
         self._config = config
         self._options = options
         self._sink = sink
@@ -116,6 +131,7 @@ class SyslogServer:
         self._is_full = False
         self.lost_datagrams = 0
         self.cut_messages = 0
+        self._over_budget = self._refused = 0
         self._reported_lost, self._reported_cut = 0, 0
         self._framings: set[tuple[str, Framing]] = set()
         self.listening = asyncio.Event()
@@ -162,7 +178,9 @@ class SyslogServer:
 
     async def _read_the_rest(self) -> None:
         """Reads the data that was sent before the stop. A sender that never stops is cut off after some time."""
+        self._is_ending = True
         for peer in list(self._peers):
+            peer.end_wait()
             peer.half_close()
         for _ in range(MAX_CHECKS_AT_END):
             if self._read_datagrams() and not self._peers:
@@ -172,6 +190,7 @@ class SyslogServer:
     def _report(self) -> None:
         """Logs the losses since the last report."""
         self._count_losses()
+        self._budgets.forget_idle(self._clock.monotonic())
         if lost := self.lost_datagrams - self._reported_lost:
             log.warning(
                 "%d datagrams of syslog senders were lost on port %d: they came faster than they were analyzed.",
@@ -188,6 +207,18 @@ class SyslogServer:
         self._reported_lost, self._reported_cut = self.lost_datagrams, self.cut_messages
         for text in self._peer_log_limit.summaries(self._clock.monotonic()):
             log.warning("%s", text)
+
+    def report(self) -> IntakeReport:
+        """The losses, waits and problems of this server."""
+        dropped = {
+            "syslog_datagrams": self.lost_datagrams,
+            "syslog_over_budget": self._over_budget,
+            "syslog_cut": self.cut_messages,
+            "syslog_connections": self._refused,
+        }
+        return IntakeReport(
+            dropped, self._budgets.waits, tuple(self._budgets.problems(self._clock.monotonic()))
+        )
 
     def _count_losses(self) -> None:
         """Reads the kernel's count of lost datagrams."""
@@ -220,6 +251,21 @@ class SyslogServer:
                 asyncio.get_running_loop().remove_reader(self._datagrams.fileno())
             self._task_set.start(self._wait_for_room(), name="room")
 
+    def spend(self, sender: str, lines: Sequence[bytes]) -> float:
+        """Counts the lines, and returns the seconds that their sender has to wait for its budget."""
+        now = self._clock.monotonic()
+        if self._is_ending or not (
+            wait_s := self._budgets.spend(sender, len(lines), sum(map(len, lines)), now)
+        ):
+            return 0.0
+
+        def alert(text: str) -> None:
+            log.warning("Syslog sender %s sends more than its budget allows.", sender)
+            self.deliver(sender, [text.encode()])
+
+        self._budgets.note_excess(sender, f"syslog sender {sender}", now, alert)
+        return wait_s
+
     def note_framing(self, sender: str, framing: Framing) -> None:
         """Logs the delimiter of a sender's messages once."""
         if (sender, framing) in self._framings:
@@ -231,9 +277,9 @@ class SyslogServer:
         if self._peer_log_limit.allows(sender, text, self._clock.monotonic()):
             log.info("%s", text)
 
-    def alarm(self) -> asyncio.Future[None]:
-        """A future that is done after `SILENCE_S`."""
-        return self._clock.alarm(SILENCE_S)
+    def alarm(self, seconds: float) -> asyncio.Future[None]:
+        """A future that is done after this time."""
+        return self._clock.alarm(seconds)
 
     async def _wait_for_room(self) -> None:
         await self._sink.room()
@@ -261,8 +307,14 @@ class SyslogServer:
                 log.debug("A syslog datagram could not be read: %s", error)
                 return True
             address = plain_address(sender[0])
-            if self.admits(address):
-                self.deliver(address, messages_of(raw))
+            if not self.admits(address):
+                continue
+            lines = messages_of(raw)
+            if not self._is_ending and self._budgets.is_over(address, self._clock.monotonic()):
+                self._over_budget += len(lines)
+            else:
+                self.deliver(address, lines)
+                self.spend(address, lines)
         return False
 
     # -- TCP
@@ -272,6 +324,7 @@ class SyslogServer:
         if not self.admits(address):
             return False
         if len(self._peers) >= MAX_CONNECTIONS or self._of_source[address] >= MAX_OF_SOURCE:
+            self._refused += 1
             self._say(address, f"Connection of syslog sender '{address}' refused: too many are open.")
             return False
         self._peers.add(peer)
@@ -302,6 +355,8 @@ class _Peer(asyncio.Protocol):
         self._address = ""
         self._framing: Framing | None = None
         self._silence: asyncio.Future[None] | None = None
+        self._wait: asyncio.Future[None] | None = None
+        """Set while the sender waits for its budget."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         # A node runs on uvloop, whose transports are no subclass of asyncio.Transport.
@@ -314,13 +369,28 @@ class _Peer(asyncio.Protocol):
             self.pause()
 
     def data_received(self, data: bytes) -> None:
-        self._deliver(self._stream.feed(data))
+        lines = self._stream.feed(data)
+        self._deliver(lines)
+        if wait_s := self._server.spend(self._address, lines):
+            self._wait = self._server.alarm(wait_s)
+            self._wait.add_done_callback(lambda _: self.end_wait())
+            self.pause()
+        self._watch_silence()
+
+    def _watch_silence(self) -> None:
+        """Starts the time for the end of a message. It does not run while this node stops the sender in a line."""
         if self._silence is not None:
             self._silence.cancel()
             self._silence = None
-        if self._stream.is_waiting:
-            self._silence = self._server.alarm()
+        if self._stream.is_waiting and self._transport is not None and self._transport.is_reading():
+            self._silence = self._server.alarm(SILENCE_S)
             self._silence.add_done_callback(self._end_silence)
+
+    def end_wait(self) -> None:
+        """Ends the wait for the budget."""
+        if self._wait is not None:
+            self._wait = None
+            self.resume()
 
     def _end_silence(self, alarm: asyncio.Future[None]) -> None:
         if not alarm.cancelled():
@@ -344,11 +414,15 @@ class _Peer(asyncio.Protocol):
         """Stops reading."""
         if self._transport is not None and not self._transport.is_closing():
             self._transport.pause_reading()
+            self._watch_silence()
 
     def resume(self) -> None:
-        """Reads again."""
+        """Reads again, unless the node has no room or the sender is over its budget."""
+        if self._wait is not None or self._server.is_full:
+            return
         if self._transport is not None and not self._transport.is_closing():
             self._transport.resume_reading()
+            self._watch_silence()
 
     def half_close(self) -> None:
         """Ends our direction of the stream. The sender's data is still read."""

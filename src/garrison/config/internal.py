@@ -17,7 +17,7 @@ from garrison.ground.log import printable
 
 LOCAL_FILE = "local_internal_options.conf"
 
-_NAME = re.compile(r"[a-z_]{1,40}\.[a-z0-9_]{1,80}")
+_NAME = re.compile(r"[a-z0-9_-]{1,40}\.[a-z0-9_-]{1,80}")
 
 TABLE: dict[str, tuple[str, int, int]] = {
     "agent.tolerance": ("agent_tolerance_s", 0, 600),
@@ -53,6 +53,10 @@ TABLE: dict[str, tuple[str, int, int]] = {
     "garrison.detection_memory_mb": ("garrison_detection_memory_mb", 1, 1048576),
     "garrison.admit_per_s": ("garrison_admit_per_s", 0, 100000),
     "garrison.most_agents": ("garrison_max_agents", 0, 1000000),
+    "garrison.agent_eps": ("garrison_agent_eps", 0, 10_000_000),
+    "garrison.agent_kb_per_s": ("garrison_agent_kb_per_s", 0, 10_000_000),
+    "garrison.syslog_eps": ("garrison_syslog_eps", 0, 10_000_000),
+    "garrison.syslog_kb_per_s": ("garrison_syslog_kb_per_s", 0, 10_000_000),
     "garrison.event_journal": ("garrison_event_journal", 0, 3),
     "garrison.receipts": ("garrison_receipts", 0, 1),
     "garrison.acceptors": ("garrison_acceptors", 0, 64),

@@ -123,6 +123,14 @@ class RemoteConfig:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class EpsLimit:
+    """`<global><limits><eps>`: a node takes `maximum` events a second, on average over `timeframe_s`; 0: no limit."""
+
+    maximum: int = 0
+    timeframe_s: int = 10
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class GlobalConfig:
     """`<global>` of a node. Times in seconds, sizes in bytes; 0 means off for the rotation values."""
 
@@ -136,6 +144,7 @@ class GlobalConfig:
     agents_disconnection_alert_time_s: int = 0
     rotate_interval_s: int = 0
     max_output_size: int = 0
+    eps: EpsLimit = EpsLimit()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -319,6 +328,13 @@ class InternalOptions:
     twice as many load the node more."""
     garrison_max_agents: int = 0
     """Maximum number of agents of a node (ours); 0: as many as its limit of open files allows."""
+    garrison_agent_eps: int = 5000
+    garrison_agent_kb_per_s: int = 1024
+    """Events, and KiB of unpacked events, that one agent may send in a second (ours); 0: no limit. It is then slowed
+    down, and an alert names it. Stock agents with a buffer send at most 1,000 events a second."""
+    garrison_syslog_eps: int = 20_000
+    garrison_syslog_kb_per_s: int = 8192
+    """The same for one address that sends syslog (ours). It may be a relay of many hosts."""
     garrison_event_journal: int = 1
     """The place of the event journal (ours). 0: none; 1: shared memory; 2: queue/; 3: queue/, synced to the disk."""
     garrison_receipts: int = 1
@@ -369,6 +385,10 @@ class HistoryConfig:
 
     alerts: RetentionConfig = RetentionConfig(max_age_s=365 * 86400)
     events: RetentionConfig = RetentionConfig(max_age_s=30 * 86400)
+    alert_files: RetentionConfig | None = None
+    archive_files: RetentionConfig | None = None
+    """Limits of the daily files in `logs/alerts` and `logs/firewall`, and of those in `logs/archives`. None: they are
+    kept as long as the history keeps alerts."""
     hosts_max_age_s: int = 90 * 86400
     """Half forgets former states of hosts earlier; twice needs more disk on every trusted node."""
     keeps_events: bool = True
@@ -442,6 +462,8 @@ class ManagerConfig:
     rule_test: RuleTestConfig = RuleTestConfig()
     responding: RespondingConfig = RespondingConfig()
     internal: InternalOptions = InternalOptions()
+    unread_sources: tuple[str, ...] = ()
+    """The sources of events that the file enables and that a node does not read, such as `<office365>`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

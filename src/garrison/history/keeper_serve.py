@@ -7,6 +7,7 @@ import logging
 import os
 import signal
 from asyncio.subprocess import PIPE
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
@@ -17,6 +18,7 @@ from garrison.ground.log import printable
 from garrison.ground.processes import die_with_parent, exit_text, python_command
 from garrison.ground.tasks import Stop, pause
 from garrison.history.folder_store import all_folders
+from garrison.history.log_files_store import HISTORY, delete_old_log_files
 from garrison.history.logs_load import BLOCK_BYTES, STREAMS
 from garrison.history.segments import KINDS, current
 from garrison.history.upkeep_store import own_surveys, tidy
@@ -57,7 +59,15 @@ async def run_child(module: str, *arguments: object, given: bytes = b"") -> list
 class HistoryKeeper:
     """The history below `logs`. `since` has the time of the oldest record of each kind in seconds, or 0."""
 
-    def __init__(self, logs: Path, config: HistoryConfig, clock: Clock) -> None:
+    def __init__(
+        self,
+        logs: Path,
+        config: HistoryConfig,
+        clock: Clock,
+        undelivered: Callable[[], Mapping[Path, str]] = dict,
+    ) -> None:
+        """`undelivered` is called in a thread; see `delete_old_log_files`."""
+        self._undelivered = undelivered
         self._logs = logs
         self._config = config
         self._clock = clock
@@ -90,6 +100,7 @@ class HistoryKeeper:
     async def round(self) -> None:
         """Check one segment, seal, merge and delete once."""
         now_ms, faults, losses = int(self._clock.now().timestamp() * 1000), list[str](), list[str]()
+        readers: list[str] = []
         try:
             await asyncio.to_thread(self._scrub, now_ms)
             await asyncio.to_thread(self._survey, now_ms)
@@ -98,6 +109,7 @@ class HistoryKeeper:
             await asyncio.to_thread(tidy, self._logs, self._config, now_ms)
             unreadable, losses = await asyncio.to_thread(self._survey, now_ms)
             faults += unreadable
+            readers = await asyncio.to_thread(self._delete_old_log_files, now_ms)
         except (OSError, StoreError) as error:
             faults.append(str(error))
         problems = [
@@ -109,10 +121,18 @@ class HistoryKeeper:
                 f"a file of the history is damaged: restore it from a copy, or delete {each}"
                 for each in losses[:1]
             ),
+            *(
+                f"old log files are not deleted yet, because {reader} has not read them: see logs/ossec.log"
+                for reader in readers
+                if reader != HISTORY or not self._has_work  # else it reads them in the next round
+            ),
         ]
         for problem in set(problems) - set(self.problems):
             log.warning("%s", problem)
         self.problems = problems
+
+    def _delete_old_log_files(self, now_ms: int) -> list[str]:
+        return delete_old_log_files(self._logs, self._config, self._undelivered(), now_ms)
 
     def _scrub(self, now_ms: int) -> None:
         """Verify one segment after the other, because a changed byte can give wrong values without an error."""

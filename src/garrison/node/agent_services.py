@@ -37,6 +37,7 @@ def make_agent_server(node: Node) -> AgentServer | AcceptorPool | None:
         count=partial(node.event_counts.note, SERVER),
         journal=node.event_journals.agents,
         after_written=pipeline.after_written,
+        node_budget=node.event_budget,
     )
     options = replace(node.config.internal, garrison_max_agents=node.plan.max_agents)
     if not node.plan.acceptors:
@@ -51,6 +52,7 @@ def make_agent_server(node: Node) -> AgentServer | AcceptorPool | None:
         has_room=pipeline.has_room,
         taken=lambda number: node.event_counts.read(FIRST_ACCEPTOR + number),
         recover=node.event_journals.recover,
+        eps=node.config.global_.eps,
     )
 
 

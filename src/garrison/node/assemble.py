@@ -9,6 +9,7 @@ import os
 from functools import partial
 from typing import TYPE_CHECKING
 
+from garrison.channel.sender_budgets import node_budget
 from garrison.channel.server import AgentServer
 from garrison.channel.syslog_server import SyslogServer
 from garrison.cluster.admission.serve import Admission
@@ -44,6 +45,7 @@ from garrison.fabric.lease_store import Lease
 from garrison.fabric.presence_store import Presence
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
+from garrison.ground.limits.budget import Budget
 from garrison.ground.questions import Via
 from garrison.ground.tasks import Stop
 from garrison.history.copies.serve import HistoryCopies
@@ -114,7 +116,10 @@ def _make_responding(node: Node) -> ResponseSender:
 
 def _make_syslog(node: Node) -> list[SyslogServer]:
     remotes = [remote for remote in node.config.remotes if remote.connection == "syslog"]
-    return [SyslogServer(each, node.config.internal, node.event_journals, node.clock) for each in remotes]
+    return [
+        SyslogServer(each, node.config.internal, node.event_journals, node.clock, node.event_budget)
+        for each in remotes
+    ]
 
 
 def _make_logtest(node: Node) -> LogTestServer | None:
@@ -190,6 +195,7 @@ class Node:
     event_counts: LazyPart[EventCounts] = LazyPart(lambda node: EventCounts(node.home.root))
     killed: LazyPart[KillLoss] = LazyPart(_count_kill_loss)
     event_journals: LazyPart[NodeJournals] = LazyPart(_make_event_journals)
+    event_budget: LazyPart[Budget] = LazyPart(lambda node: node_budget(node.config.global_.eps))
     plan: LazyPart[ProcessPlan] = LazyPart(lambda node: plan_processes(read_limits(), node.config.internal))
     analysis: LazyPart[Analysis] = LazyPart(_make_analysis)
     agents: LazyPart[AgentServer | AcceptorPool | None] = LazyPart(make_agent_server)
@@ -236,7 +242,7 @@ class Node:
         )
     )
     history: LazyPart[HistoryKeeper] = LazyPart(
-        lambda node: HistoryKeeper(node.home.logs, node.config.history, node.clock)
+        lambda node: HistoryKeeper(node.home.logs, node.config.history, node.clock, node.outputs.undelivered)
     )
     history_copies: LazyPart[HistoryCopies] = LazyPart(
         lambda node: HistoryCopies(node.link, node.home.logs, node.config.history, node.clock)

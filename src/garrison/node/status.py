@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from garrison.channel.ports import IntakeReport, joined_reports
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.balance.rate import Rate
 from garrison.cluster.questions.nodes import OwnStatus, PartStatus, ProcessStatus
 from garrison.cluster.status.commands import disk_space, engine_state
 from garrison.cluster.status.history import History, HistoryReading
+from garrison.cluster.status.losses import RecentLosses
 from garrison.cluster.status.report import NodeReport
 from garrison.ground import version
 from garrison.ground.garbage import ConnectionWaves, freeze
@@ -30,6 +32,7 @@ class NodeStatus:
         self._alert_rate, self._alerts_per_s = Rate(), 0.0
         self._started_at = node.clock.monotonic()
         self._waves = ConnectionWaves()
+        self._losses = RecentLosses()
         self.history = History()
 
     def is_open(self) -> bool:
@@ -59,6 +62,7 @@ class NodeStatus:
             node.presence.change(kept_agents=kept)
         node.presence.change(history_since=int(min(filter(None, node.history.since.values()), default=0)))
         self._alerts_per_s = self._alert_rate.feed(node.analysis.pipeline.alerts, node.clock.monotonic())
+        self._losses.problems(self._intake().dropped, node.clock.monotonic())
         at = node.clock.now().timestamp()
         if self.history.is_due(at):
             self.history.note(self._reading(), at)
@@ -75,6 +79,11 @@ class NodeStatus:
         """Return the events that were lost with child processes since the node's start."""
         children = (self._node.acceptor_pool, self._node.analysis.process)
         return sum(child.lost_events for child in children if child is not None)
+
+    def _intake(self) -> IntakeReport:
+        """Return the losses and problems of all ports that take events."""
+        servers = [*self._node.syslog, *filter(None, [self._node.agents])]
+        return joined_reports([server.report() for server in servers])
 
     def _reading(self) -> HistoryReading:
         node = self._node
@@ -122,7 +131,8 @@ class NodeStatus:
     def status(self) -> OwnStatus:
         """Return whether each part runs, the counters since the start, and the problems."""
         node, agents, analysis = self._node, self._node.agents, self._node.analysis
-        alarms, processes = self._alarms(), self._process_rows()
+        alarms, processes, intake = self._alarms(), self._process_rows(), self._intake()
+        losses = self._losses.problems(intake.dropped, node.clock.monotonic())
         return OwnStatus(
             node=node.node_name,
             version=version.GARRISON,
@@ -132,7 +142,12 @@ class NodeStatus:
             open=not self._closed(),
             closed=[reason.value for reason in self._closed()],
             parts=[PartStatus(name, is_up) for name, is_up in self._running().items()],
-            problems=[*alarms, *self._problems(processes)],
+            problems=[
+                *alarms,
+                *self._problems(processes),
+                *intake.problems,
+                *losses,
+            ],
             alarms=alarms,
             refusal=self.refusal(),
             agents=self._connected(),
@@ -154,6 +169,8 @@ class NodeStatus:
             processes=processes,
             outputs=node.outputs.statuses(),
             lost=self._lost_events() + self._killed.events,
+            dropped=intake.dropped,
+            budget_waits=intake.waits,
         )
 
     def _running(self) -> dict[str, bool]:

@@ -6,7 +6,9 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from datetime import date
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from garrison.cluster.status.report import OutputStatus
@@ -21,10 +23,12 @@ from garrison.ground.tasks import Stop, keep_running, start
 from garrison.outputs.alert import trial_alert
 from garrison.outputs.catalog import make_destination
 from garrison.outputs.connection_client import DestinationConnection
+from garrison.outputs.cursor import OutputCursor
 from garrison.outputs.delivery_serve import OutputDelivery
 from garrison.outputs.destination import BatchRefused, DestinationAway, OutputContext
 from garrison.outputs.questions import TEST_TIMEOUT_S
 from garrison.outputs.states.ports import StateSources
+from garrison.outputs.store import OutputStore
 
 if TYPE_CHECKING:
     from garrison.outputs.states.sync import StateIndexSync
@@ -64,10 +68,16 @@ class OutputSet:
         self._clock = clock
         self._entropy = entropy
         self._running: dict[OutputConfig, _RunningOutput] = {}
+        self._configs: Sequence[OutputConfig] = ()
+        """The outputs of the configuration, also while they start or end."""
         self._changing = asyncio.Lock()
 
     async def use(self, configs: Sequence[OutputConfig]) -> bool:
         """Run exactly these outputs; True if that is a change. A changed output continues at the cursor of its name."""
+        self._configs = configs
+        return await self._run_exactly(configs)
+
+    async def _run_exactly(self, configs: Sequence[OutputConfig]) -> bool:
         async with self._changing:
             ended = [self._running.pop(each) for each in list(self._running) if each not in configs]
             await _end(ended)
@@ -96,7 +106,7 @@ class OutputSet:
         try:
             await stop.wait()
         finally:
-            await self.use(())
+            await self._run_exactly(())
 
     def statuses(self) -> tuple[OutputStatus, ...]:
         """Return the status of each output, by name."""
@@ -110,6 +120,20 @@ class OutputSet:
             for each in self.statuses()
             if each.problem
         ]
+
+    def undelivered(self) -> dict[Path, str]:
+        """Return the plain path of each alert file with alerts that an output has not delivered, and the output's name.
+
+        It reads the saved cursors, so it blocks. An output with an unreadable cursor needs all files.
+        """
+        names = {}
+        for config in self._configs:
+            store = OutputStore(self._context(config=config))
+            marks = store.files.marks(store.saved_cursor() or OutputCursor(date.min))
+            names |= {
+                store.files.path_of(mark): config.name for mark in marks if store.files.bytes_after(mark)
+            }
+        return names
 
     def named(self, name: str) -> OutputDelivery:
         """Return the output with this name. Raises `Refused`."""

@@ -69,6 +69,10 @@ class OutputStore:
         today = self._context.clock.now().astimezone().date()
         return OutputCursor(date.min) if self._context.config.sends_past else self.files.end(today)
 
+    def saved_cursor(self) -> OutputCursor | None:
+        """Return the cursor with which the output would start; None if it has none that can be read."""
+        return _read_cursor(self._path) or _read_cursor(self._checkpoint)
+
     def save(self, cursor: OutputCursor, *, is_checkpoint: bool) -> None:
         """Replace the cursor. Only a checkpoint is certain to outlive a power failure."""
         make_folder(self._path.parent, FOLDER_MODE)

@@ -81,8 +81,8 @@ class NodeJournals:
         """Set when the journals of the last run are replayed."""
 
     def problem(self) -> str:
-        """The text for operators; empty while all is well."""
-        return self.agents.problem or self._syslog.problem or self._api.problem or self._fault
+        """The text for operators; empty while all is well. The agents' server reports its own journal."""
+        return self._syslog.problem or self._api.problem or self._fault
 
     # -- the sink of syslog servers
 
@@ -91,10 +91,13 @@ class NodeJournals:
         self._syslog.append(sender, self._clock.now().timestamp(), lines, is_sealed=False)
         has_room = self._analysis.offer_lines(sender, lines)
         self._analysis.after_written(partial(self._syslog.release, self._syslog.position))
-        return has_room
+        return has_room and self._syslog.has_room()
 
     async def room(self) -> None:
-        """As `EventPipeline.room`."""
+        """As `EventPipeline.room`, and for the journals of syslog and the API."""
+        for journal in (self._syslog, self._api):
+            if not journal.has_room():
+                await journal.room()
         await self._analysis.room()
 
     # -- the sink of the API
@@ -110,7 +113,7 @@ class NodeJournals:
 
     def has_room(self) -> bool:
         """As `EventPipeline.has_room`."""
-        return self._analysis.has_room()
+        return self._analysis.has_room() and self._api.has_room()
 
     def after_written(self, callback: Callable[[], None]) -> None:
         """As `EventPipeline.after_written`."""

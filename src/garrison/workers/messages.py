@@ -17,8 +17,8 @@ from msgspec import Meta, Struct
 
 from garrison.alerts.response import ResponseOrder as ResponseOrder
 from garrison.alerts.tally import AlertCounts
-from garrison.channel.ports import AgentTraffic
-from garrison.config.model import InternalOptions, ManagerConfig, RemoteConfig
+from garrison.channel.ports import AgentTraffic, IntakeReport
+from garrison.config.model import EpsLimit, InternalOptions, ManagerConfig, RemoteConfig
 from garrison.ground.errors import PeerError
 from garrison.registry.model import Agent
 from garrison.search.live import AlertBatch
@@ -212,6 +212,7 @@ class AcceptorFigures(Message, frozen=True):
     departing: Count
     offered: Count
     dropped: Count
+    report: IntakeReport = IntakeReport()
 
 
 # -- orders for acceptors
@@ -228,6 +229,9 @@ class BeginAcceptor(Message, frozen=True):
     shut: tuple[Text, ...]
     """The reasons why no new agents are taken. The reasons in `handed_over` also hand over connected agents."""
     handed_over: tuple[Text, ...]
+    eps: EpsLimit = EpsLimit()
+    acceptors: Count = 1
+    """Each acceptor has an equal share of the limit `eps`."""
 
 
 class HandOver(Message, frozen=True):

@@ -23,6 +23,8 @@ CASES = {
     "MasterChangesOften": [("lease_changes_total", RISING, "0x390 1x10")],
     "NodeRestartsOften": [("start_time_seconds", RISING, "0x390 1x10")],
     "EventsLost": [("lost_total", "0x390 1x10", ONE)],
+    "Drops": [("dropped_total", RISING, ONE)],
+    "SendersOverBudget": [("budget_waits_total", RISING, "0x395 1x5")],
     "EventsNotAnalyzed": [("failed_total", RISING, ONE)],
     "AnalysisCutShort": [("unfinished_total", RISING, ONE)],
     "DetectionForgets": [("forgotten_total", RISING, ONE)],

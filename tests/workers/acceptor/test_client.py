@@ -52,6 +52,7 @@ class Hub(Node):
         deps = AgentServerDependencies(
             keys=self, bundles=self, statuses=self, cluster=self, events=self,
             clock=SystemClock(), entropy=SystemEntropy(), counter_file=Home(tmp_path).sender_counter,
+            after_written=lambda callback: callback(),
         )  # fmt: skip
         usual = InternalOptions(
             garrison_admit_per_s=0, garrison_event_journal=2, remoted_response_timeout_s=60

@@ -154,6 +154,19 @@ def _of_events(report: MetricFigures) -> list[Metric]:
             report.status.lost,
             "counter",
         ),
+        by(
+            "kind",
+            "garrison_dropped_total",
+            "Things that were dropped, cut or refused at a limit.",
+            report.status.dropped,
+            "counter",
+        ),
+        one(
+            "garrison_budget_waits_total",
+            "Times that a sender was over a budget.",
+            report.status.budget_waits,
+            "counter",
+        ),
         one("garrison_unfinished_total", "Events that took too long.", report.status.unfinished, "counter"),
         by(
             "outcome",

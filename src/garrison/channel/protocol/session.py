@@ -128,6 +128,10 @@ class ChannelSession:
         """True while complete messages wait for the next step."""
         return self._first < len(self._backlog)
 
+    def backlog(self) -> list[bytes]:
+        """The envelopes that wait for the next steps."""
+        return self._backlog[self._first :]
+
     @property
     def held_bytes(self) -> int:
         """Bytes of this peer in memory: an incomplete frame, and messages that wait."""

@@ -83,6 +83,9 @@ class OwnStatus(Struct, kw_only=True, frozen=True):
     lost: int
     host_drops: Mapping[str, int] = {}
     """Messages about hosts, answers to them, and alerts about vulnerabilities that were dropped, by reason."""
+    dropped: Mapping[str, int] = {}
+    """Things that the node dropped, cut or refused at a limit, by kind."""
+    budget_waits: int = 0
 
 
 @row("status", Via.SOCKET)

@@ -18,9 +18,12 @@ def read_history(sections: list[Section]) -> HistoryConfig:
     config = HistoryConfig()
     for section in sections:
         events, bucket = section.only("events"), section.only("s3")
+        alerts = _retention(section.only("alerts"), config.alerts)
         config = HistoryConfig(
+            alert_files=_file_retention(section.only("alert_files"), config.alert_files, alerts),
+            archive_files=_file_retention(section.only("archive_files"), config.archive_files, alerts),
             keeps_events=events.flag("enabled", config.keeps_events) if events else config.keeps_events,
-            alerts=_retention(section.only("alerts"), config.alerts),
+            alerts=alerts,
             events=_retention(events, config.events),
             hosts_max_age_s=_hosts_age_s(section.only("hosts"), config.hosts_max_age_s),
             max_disk_percent=section.number("max_disk_percent", config.max_disk_percent, 1, 100),
@@ -38,6 +41,16 @@ def _hosts_age_s(section: Section | None, former_s: int) -> int:
     age_s = section.interval("max_age", former_s, MIN_AGE_S)
     section.finish()
     return age_s
+
+
+def _file_retention(
+    section: Section | None, former: RetentionConfig | None, alerts: RetentionConfig
+) -> RetentionConfig | None:
+    return (
+        former
+        if section is None
+        else _retention(section, former or RetentionConfig(max_age_s=alerts.max_age_s))
+    )
 
 
 def _retention(section: Section | None, former: RetentionConfig) -> RetentionConfig:

@@ -11,6 +11,7 @@ from typing import Any, cast
 from garrison.config.model import (
     AlertsConfig,
     AuthConfig,
+    EpsLimit,
     FolderConfig,
     ForceConfig,
     GlobalConfig,
@@ -26,10 +27,13 @@ from garrison.ground.log import printable
 
 _GLOBAL_WITHOUT_EFFECT = (
     "compress_alerts cti-url forward_to geoip6_db_path geoip_db_path geoipdb host_information "
-    "integrity_checking limits picviz_output picviz_socket prelude_log_level prelude_output prelude_profile "
+    "integrity_checking picviz_output picviz_socket prelude_log_level prelude_output prelude_profile "
     "memory_size queue_size rootkit_detection stats update_check zeromq_client_cert zeromq_output "
     "zeromq_server_cert zeromq_uri"
 ).split()
+
+_MAX_MAIL_LEVEL = 255
+"""Stock files set a level above 16, the highest of a rule, to get no mail."""
 
 _MAX_LAYOUT = 4_096
 """Characters of a layout. Half as many may refuse detailed ones; twice as many make each alert more costly."""
@@ -63,10 +67,23 @@ def read_global(sections: list[Section]) -> GlobalConfig:
             ),
             rotate_interval_s=_rotate_interval(section, config.rotate_interval_s),
             max_output_size=_max_output_size(section, config.max_output_size),
+            eps=_eps_limit(section, config.eps),
         )
         section.warn_unused(*_GLOBAL_WITHOUT_EFFECT)
         section.finish()
     return config
+
+
+def _eps_limit(section: Section, limit: EpsLimit) -> EpsLimit:
+    for limits in section.sections("limits"):
+        for eps in limits.sections("eps"):
+            limit = EpsLimit(
+                maximum=eps.number("maximum", limit.maximum, 0, 100_000),
+                timeframe_s=eps.number("timeframe", limit.timeframe_s, 1, 3600),
+            )
+            eps.finish()
+        limits.finish()
+    return limit
 
 
 def _check_layout(text: str) -> str | None:
@@ -97,7 +114,9 @@ def read_alerts(sections: list[Section]) -> AlertsConfig:
     for section in sections:
         config = AlertsConfig(
             log_alert_level=section.number("log_alert_level", config.log_alert_level, 0, 16),
-            email_alert_level=section.number("email_alert_level", config.email_alert_level, 0, 16),
+            email_alert_level=section.number(
+                "email_alert_level", config.email_alert_level, 0, _MAX_MAIL_LEVEL
+            ),
         )
         section.warn_unused("use_geoip")
         section.finish()
@@ -257,7 +276,9 @@ def _protocols(section: Section, connection: str) -> frozenset[Protocol]:
 def _networks(section: Section, name: str) -> tuple[str, ...]:
     values = []
     for element in section.each(name):
-        if (expected := checks.network_check(element.text)) is not None:
+        if element.text == "any" and name != "proxy_trusted":
+            values += ["0.0.0.0/0", "::/0"]
+        elif (expected := checks.network_check(element.text)) is not None:
             section.wrong(element, expected)
         else:
             values.append(element.text)

@@ -27,6 +27,14 @@
   <order>extra_data</order>
 </decoder>
 
+<decoder name="our-ossec-budget">
+  <parent>ossec</parent>
+  <type>ossec</type>
+  <prematch type="pcre2">^ossec: Sender over budget: '</prematch>
+  <regex type="pcre2">^ossec: Sender over budget: '(.*)'\.\s*$</regex>
+  <order>extra_data</order>
+</decoder>
+
 <decoder name="our-ossec-output">
   <parent>ossec</parent>
   <type>ossec</type>

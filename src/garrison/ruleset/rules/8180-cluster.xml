@@ -89,6 +89,17 @@
     <description>An agent has lost or cut some of its data.</description>
     <group>data_loss,pci_dss_10.6.1,</group>
   </rule>
+
+  <rule id="201511" level="10">
+    <if_sid>201500</if_sid>
+    <match>^ossec: Sender over budget: </match>
+    <options>no_ar</options>
+    <description>A sender is over its budget and is slowed down: $(extra_data).</description>
+    <mitre>
+      <id>T1499</id>
+    </mitre>
+    <group>agent_flooding,pci_dss_10.6.1,</group>
+  </rule>
 </group>
 
 <group name="ossec,agent_buffer,">

@@ -11,12 +11,14 @@ import socket
 from collections.abc import Callable
 from dataclasses import replace
 
+from msgspec import structs
+
 from garrison.channel.listen_server import max_agents, max_connections, open_socket
-from garrison.channel.ports import AgentServerDependencies, AgentTraffic
+from garrison.channel.ports import AgentServerDependencies, AgentTraffic, IntakeReport, joined_reports
 from garrison.channel.request_client import CANNOT_SEND
 from garrison.cluster.questions.nodes import ProcessStatus
 from garrison.config.home import Home
-from garrison.config.model import InternalOptions, RemoteConfig
+from garrison.config.model import EpsLimit, InternalOptions, RemoteConfig
 from garrison.ground.errors import PeerError
 from garrison.ground.log import ProgramAdapter
 from garrison.ground.tasks import Stop, TaskSet, every
@@ -54,8 +56,10 @@ class AcceptorPool:
         has_room: Callable[[], bool],
         taken: Callable[[int], int] = lambda number: 0,
         recover: Callable[[str], int] = lambda writer: 0,
+        eps: EpsLimit | None = None,
     ) -> None:
         self._remote = remote
+        self._eps = eps or EpsLimit()
         share = -(-options.garrison_admit_per_s // count)
         self._options = options
         self._acceptor_options = replace(options, garrison_admit_per_s=share, garrison_max_agents=0)
@@ -88,6 +92,8 @@ class AcceptorPool:
                 options=self._acceptor_options,
                 shut=tuple(reason for reason, is_over in self._shut.items() if not is_over),
                 handed_over=tuple(reason for reason, is_over in self._shut.items() if is_over),
+                eps=self._eps,
+                acceptors=len(self._acceptors),
             )
 
         async def answer(question: Question) -> Value:
@@ -170,10 +176,7 @@ class AcceptorPool:
                 acceptor.deserted.discard(identity)
                 if pair is not None:
                     self._answers.note_pair(identity, pair)
-                figures = acceptor.figures
-                acceptor.figures = AcceptorFigures(
-                    figures.max_agents, figures.waiting, figures.delayed, departing, offered, figures.dropped
-                )
+                acceptor.figures = structs.replace(acceptor.figures, departing=departing, offered=offered)
             case messages.AgentStarted(identity=identity, session=session, version=version):
                 statuses.record_startup(identity, session, version)
             case messages.AgentStopped(identity=identity, session=session):
@@ -221,6 +224,9 @@ class AcceptorPool:
 
     def departing(self) -> int:
         return sum(each.figures.departing for each in self._acceptors)
+
+    def report(self) -> IntakeReport:
+        return joined_reports([acceptor.figures.report for acceptor in self._acceptors])
 
     # -- orders; see `AgentServer`
 

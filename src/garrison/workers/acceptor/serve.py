@@ -14,6 +14,7 @@ import uvloop
 
 from garrison.channel.journal_store import EventJournal
 from garrison.channel.ports import AgentServerDependencies
+from garrison.channel.sender_budgets import node_budget
 from garrison.channel.server import AgentServer
 from garrison.config.home import Home
 from garrison.ground.entropy import SystemEntropy
@@ -84,6 +85,7 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
             claims=self._ports,
             count=partial(EventCounts(home.root).note, FIRST_ACCEPTOR + begin.number),
             journal=journal,
+            node_budget=node_budget(begin.eps, begin.acceptors),
             after_written=lambda callback: self._written.after(self.outlet.offered, callback),
         )
         server = AgentServer(begin.remote, begin.options, deps, reuse_port=True)
@@ -144,6 +146,7 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
                 departing=server.departing(),
                 offered=self.outlet.offered,
                 dropped=server.dropped_events(),
+                report=server.report(),
             )
         )
 

@@ -1,0 +1,37 @@
+"""Turns the counters of dropped things into problems of a node. Pure; `now` is monotonic seconds."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+SHOWN_FOR_S = 600.0
+"""A loss is a problem in the status for this time. The metric `garrison_dropped_total` keeps it."""
+
+KINDS = {
+    "agent_datagrams": "datagrams of agents came faster than they were read: let these agents use TCP",
+    "agent_events_over_udp": "events over UDP found no room or no budget: let these agents use TCP",
+    "messages_to_agents": "messages to agents were dropped, because the agents do not read: see logs/ossec.log",
+    "syslog_datagrams": "syslog datagrams came faster than they were analyzed: use TCP, or add a node",
+    "syslog_over_budget": "syslog messages over UDP were over the budget: use TCP, or raise the budget",
+    "syslog_cut": "syslog messages were too long and were cut: see logs/ossec.log",
+    "syslog_connections": "syslog connections were refused, because too many are open: see logs/ossec.log",
+}
+"""The label `kind` of the metric -> the problem and its remedy, after the number."""
+
+
+class RecentLosses:
+    """Remembers when each counter last grew."""
+
+    def __init__(self) -> None:
+        self._counts: dict[str, int] = {}
+        self._recent: dict[str, tuple[int, float]] = {}
+        """Kind -> the size of the present series of losses, and the time of its last one."""
+
+    def problems(self, counts: Mapping[str, int], now: float) -> list[str]:
+        """Note the counters since the start, and return one text for each kind with recent losses."""
+        self._recent = {kind: loss for kind, loss in self._recent.items() if now - loss[1] < SHOWN_FOR_S}
+        for kind, count in counts.items():
+            if (growth := count - self._counts.get(kind, 0)) > 0:
+                self._recent[kind] = (self._recent.get(kind, (0, now))[0] + growth, now)
+        self._counts = dict(counts)
+        return [f"{count} {KINDS[kind]}" for kind, (count, _) in self._recent.items()]

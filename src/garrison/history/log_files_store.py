@@ -1,0 +1,139 @@
+"""Deletes old daily files of alerts, firewall records and archives. Blocking.
+
+A file of `alerts.json` stays until the history has sealed it and every output has delivered it. Files of today stay
+always, and so does yesterday until it is closed, because its signature continues the chain.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import date, datetime, timedelta
+from pathlib import Path
+
+from garrison.alerts.closing_store import names_by_month
+from garrison.alerts.rotation import (
+    ALERTS_JSON,
+    ALERTS_TEXT,
+    ARCHIVES_JSON,
+    ARCHIVES_TEXT,
+    COMPRESSED,
+    FIREWALL_TEXT,
+    DayFile,
+    FoundName,
+    OutputStream,
+    decode_name,
+)
+from garrison.config.model import HistoryConfig, RetentionConfig
+from garrison.history.folder_store import SegmentFolder
+from garrison.history.retention import horizon_ms
+from garrison.history.segments import DAY_MS, by_source, current
+from garrison.history.upkeep_store import FolderSurvey
+
+log = logging.getLogger(__name__)
+
+HISTORY = "the history"
+
+
+@dataclass(frozen=True, slots=True)
+class _DailyFile:
+    path: Path
+    stream: OutputStream
+    day: date
+    name: FoundName
+    size_bytes: int
+
+    @property
+    def end_ms(self) -> int:
+        return int(datetime(self.day.year, self.day.month, self.day.day).timestamp()) * 1000 + DAY_MS
+
+
+def delete_old_log_files(
+    logs: Path, config: HistoryConfig, undelivered: Mapping[Path, str], now_ms: int
+) -> list[str]:
+    """Delete the files beyond their limits, and return the readers for which such files wait. Raises `OSError`.
+
+    `undelivered` maps the plain path of an alert file to an output that has not delivered all of it.
+    """
+    readers: set[str] = set()
+    for option, limits, streams in (
+        ("alert_files", config.alert_files, (ALERTS_JSON, ALERTS_TEXT, FIREWALL_TEXT)),
+        ("archive_files", config.archive_files, (ARCHIVES_JSON, ARCHIVES_TEXT)),
+    ):
+        files = [file for stream in streams for file in _daily_files(logs, stream)]
+        due = _expired(files, limits or RetentionConfig(max_age_s=config.alerts.max_age_s), now_ms)
+        waiting = _waiting(logs, [file for file in due if file.stream == ALERTS_JSON], undelivered, now_ms)
+        readers.update(waiting.values())
+        waiting_days = {file.day for file in waiting}
+        deleted = [file for file in due if file.day not in waiting_days and not _is_open(logs, file)]
+        for file in deleted:
+            file.path.unlink(missing_ok=True)
+        if deleted:
+            log.info(
+                "Deleted the log files from %s to %s (%d files, %d bytes) because of <history><%s>.",
+                min(file.day for file in deleted),
+                max(file.day for file in deleted),
+                len(deleted),
+                sum(file.size_bytes for file in deleted),
+                option,
+            )
+    return sorted(readers)
+
+
+def _daily_files(logs: Path, stream: OutputStream) -> Iterator[_DailyFile]:
+    for (year, month), names in names_by_month(logs / stream.folder).items():
+        for name in names:
+            if (decoded := decode_name(stream, name)) is not None:
+                with suppress(ValueError, FileNotFoundError):  # an impossible day, or compressed meanwhile
+                    day = date(year, month, decoded.day)
+                    path = logs / DayFile(stream=stream, day=day).folder / name
+                    if day.year >= 1970:
+                        yield _DailyFile(path, stream, day, decoded, path.stat().st_size)
+
+
+def _expired(files: Sequence[_DailyFile], limits: RetentionConfig, now_ms: int) -> list[_DailyFile]:
+    """Return the files of the days that are too old, or older than the newest `max_bytes`."""
+    yesterday = datetime.fromtimestamp(now_ms / 1000).date() - timedelta(days=1)
+    horizon = horizon_ms({file.end_ms for file in files}, now_ms, limits.max_age_s)
+    size_bytes = 0
+    for file in sorted(files, key=lambda file: file.day, reverse=True):
+        size_bytes += file.size_bytes
+        if 0 < limits.max_bytes < size_bytes:
+            horizon = max(horizon, file.end_ms)
+            break
+    return [
+        file
+        for file in files
+        if file.end_ms <= horizon
+        and (file.day < yesterday or (file.day == yesterday and file.name.is_compressed))
+    ]
+
+
+def _waiting(
+    logs: Path, files: Sequence[_DailyFile], undelivered: Mapping[Path, str], now_ms: int
+) -> dict[_DailyFile, str]:
+    """Return the alert files that a reader still needs, each with that reader."""
+    if not files:
+        return {}
+    survey = FolderSurvey(SegmentFolder(logs, "alerts"), now_ms)
+    sources, segments = {file.path: file for file in survey.files}, by_source(current(survey.segments))
+    waiting = {}
+    for file in files:
+        if file.name.is_sum:
+            continue
+        source = sources.get(file.path)
+        if output := undelivered.get(file.path.with_name(file.path.name.removesuffix(COMPRESSED))):
+            waiting[file] = f"the output '{output}'"
+        elif source is None or survey.open_ranges(source):
+            waiting[file] = HISTORY
+        elif not all(map(survey.folder.verify, segments.get(source.source, []))):
+            waiting[file] = HISTORY  # the sealer makes the damaged segment again from this file
+    return waiting
+
+
+def _is_open(logs: Path, file: _DailyFile) -> bool:
+    with suppress(FileNotFoundError):
+        return (logs / file.stream.link_path).samefile(file.path)
+    return False
