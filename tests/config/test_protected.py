@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import re
+from pathlib import Path
 from typing import Any
 
 import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
 
 from garrison.config import agent_conf
+from garrison.config.model import AgentConfig, InternalOptions
 from garrison.config.parse import parse_manager
 from garrison.config.protected import (
     PATHS,
@@ -117,34 +122,103 @@ def test_foreign_paths_cannot_be_pushed() -> None:
         assert "outside of the home folder" in str(error.value)
 
 
-NO_COMMANDS = {
+NO_COMMANDS: dict[str, Any] = {
     "localfile": {"allow": False, "exceptions": ["df -P 2>&1"]},
     "wodle_command": {"allow": False, "exceptions": []},
 }
 
 
-@pytest.mark.parametrize(
-    ("text", "is_refused"),
-    [
-        ("<localfile><log_format>command</log_format><command>id</command></localfile>", True),
-        ("<localfile><log_format>COMMAND</log_format><command>id</command></localfile>", True),
-        ("<LOCALFILE><LOG_FORMAT>full_command</LOG_FORMAT><COMMAND>id</COMMAND></LOCALFILE>", True),
-        ("<localfile><log_format>syslog</log_format><command>id</command></localfile>", True),
-        ("<localfile><log_format>command</log_format><command>df -P 2>&1</command></localfile>", False),
-        (
-            "<localfile><log_format>command</log_format><command>df -P 2&gt;&amp;1</command></localfile>",
-            False,
-        ),
-        ("<localfile><log_format>syslog</log_format><location>/var/log/a</location></localfile>", False),
-        ('<wodle name="command"><command>id</command></wodle>', True),
-        ('<wodle name="Command"><Command>id</Command></wodle>', True),
-        ('<wodle name="osquery"><disabled>yes</disabled></wodle>', False),
-    ],
+ALLOWED = NO_COMMANDS["localfile"]["exceptions"]
+AGENT = AgentConfig(internal=InternalOptions(logcollector_remote_commands=1))
+GAP = st.sampled_from(["", " ", "\n", "<!-- note -->", "<!-- <command>date</command> -- -->"])
+
+
+def spelled(text: str) -> st.SearchStrategy[str]:
+    """The text, with some characters as entities and with comments or blanks at its ends."""
+    characters = [st.sampled_from([character] * 6 + [f"&#{ord(character)};"]) for character in text]
+    return st.tuples(GAP, *characters, GAP).map("".join)
+
+
+def element(name: str, content: st.SearchStrategy[str], attributes: str = "") -> st.SearchStrategy[str]:
+    names = st.sampled_from([name] * 12 + [name.upper(), name.title()])
+    return st.builds(lambda tag, text, gap: f"<{tag}{attributes}>{text}</{tag}>{gap}", names, content, GAP)
+
+
+def several(*parts: st.SearchStrategy[str]) -> st.SearchStrategy[str]:
+    return st.lists(st.one_of(parts), min_size=1, max_size=2).map("".join)
+
+
+FORMATS = element("log_format", st.sampled_from(["command", "full_command", "syslog"]).flatmap(spelled))
+COMMANDS = element("command", st.sampled_from([*ALLOWED, *ALLOWED, "uptime", ""]).flatmap(spelled))
+LOCALFILE = st.tuples(several(FORMATS), several(COMMANDS), st.just("<location>/var/log/a</location>"))
+MODULES = several(
+    element("localfile", LOCALFILE.flatmap(st.permutations).map("".join)),
+    element("localfile", FORMATS.map(lambda text: f"{text}<location>/var/log/b</location>")),
+    element("wodle", several(COMMANDS), ' name="osquery"'),
 )
-def test_commands_are_found_in_every_form(text: str, is_refused: bool) -> None:
-    found = refused_commands(sections(f"<ossec_config>{text}</ossec_config>"), "x", NO_COMMANDS)
-    assert bool(found) is is_refused
-    assert not refused_commands(sections(f"<ossec_config>{text}</ossec_config>"), "x", {})
+GROUP_FILES = several(element("agent_config", MODULES), element("agent_config", MODULES, ' os="Linux"'))
+
+
+@settings(max_examples=150, deadline=None, derandomize=True, suppress_health_check=list(HealthCheck))
+@given(GROUP_FILES)
+def test_the_check_and_the_agent_read_every_text_alike(text: str) -> None:
+    identity = agent_conf.AgentIdentity(name="web01", os="Linux", profile=None)
+    try:
+        config, _ = agent_conf.apply(AGENT, text, identity, "agent.conf")
+    except agent_conf.InvalidAgentConf:
+        with pytest.raises(agent_conf.InvalidAgentConf):
+            agent_conf.check(text, "agent.conf", NO_COMMANDS)
+        return
+    agent_conf.check(text, "agent.conf")
+    forbidden = [source.command for source in config.localfiles if source.command not in (None, *ALLOWED)]
+    try:
+        agent_conf.check(text, "agent.conf", NO_COMMANDS)
+    except agent_conf.ForbiddenCommands:
+        written = [option for section in sections(text) for option in section.named("command")]
+        assert any(option.text not in ALLOWED for option in written), "stock agents may take any of several"
+    else:
+        assert forbidden == []
+    guarded, _ = agent_conf.apply(AgentConfig(), text, identity, "agent.conf")
+    assert [source for source in guarded.localfiles if source.command] == []
+
+
+def test_the_module_for_commands_has_a_rule_of_its_own() -> None:
+    module = sections('<agent_config><wodle name="command"><command>uptime</command></wodle></agent_config>')
+    assert refused_commands(module, "x", NO_COMMANDS)
+    assert not refused_commands(module, "x", {"localfile": NO_COMMANDS["localfile"]})
+
+
+def message_output(url: str, kind: str = "message") -> list[XmlElement]:
+    return sections(
+        f"<ossec_config><output><type>{kind}</type><hook_url>{url}</hook_url></output></ossec_config>"
+    )
+
+
+@pytest.mark.parametrize("parameter", ["template", "keyfile", "subfile", "pgppub", "pgpprv"])
+def test_a_message_output_cannot_name_a_file(parameter: str) -> None:
+    for name in (parameter, parameter.upper(), f"%{ord(parameter[0]):x}{parameter[1:]}"):
+        url = f"slack://hidden/B/C?mode=hook&{name}=notes.json"
+        (fault,) = refused_settings(message_output(url), "x", HOME)
+        assert "names a file of the host" in fault.found and "hidden" not in str(fault)
+        assert not refused_settings(message_output(url), "x", HOME, protected_values(message_output(url)))
+    assert not refused_settings(message_output("slack://A/B/C?mode=hook"), "x", HOME)
+    assert not refused_settings(message_output(f"https://example.org/?{parameter}=a", "webhook"), "x", HOME)
+
+
+def test_no_other_service_of_apprise_opens_files() -> None:
+    """After an upgrade of Apprise, check that `protected` knows the parameters of each new name here."""
+    plugins = Path(pytest.importorskip("apprise").__file__).with_name("plugins")
+    opens_files = re.compile(
+        r"= AppriseAttachment\(asset|Apprise(PGP|PEM)Controller\(|subprocess\.(run|Popen)"
+    )
+    names = {
+        path.relative_to(plugins).parts[0]
+        for path in plugins.rglob("*.py")
+        if opens_files.search(path.read_text())
+    }
+    assert {name.removesuffix(".py") for name in names} <= {
+        *("discord", "slack", "telegram", "workflows", "fcm", "email", "vapid", "macosx")
+    }
 
 
 def test_the_same_commands_are_refused_in_the_configuration_of_a_group() -> None:

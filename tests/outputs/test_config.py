@@ -72,7 +72,6 @@ def test_the_api_may_name_a_mail_server_but_no_program() -> None:
         (SCRIPT.format("<rule_id>5,x</rule_id>"), "rule ids with commas"),
         (SCRIPT.format("<query>a=1;</query>"), "at character 5"),
         (SCRIPT.format("<schema>ecs</schema>"), "'schema'"),
-        (SCRIPT.format("") + "<global><jsonout_output>no</jsonout_output></global>", "read alerts.json"),
         pytest.param(SCRIPT.format("") * 201, "too many outputs", id="many"),
         ("<syslog_output><server>a</server><protocol>tcp</protocol><ssl/></syslog_output>", "one of tls"),
         (MAIL.replace("b@x", "b@x, c@x"), "one address"),

@@ -23,6 +23,7 @@ from garrison.config.sections.log_pattern import BadPattern, LogPattern, slow_li
 from garrison.config.sections.manager import read_labels
 from garrison.config.sections.reading import Faults, Section
 from garrison.config.sections.scans import is_scan_section, with_scan_section
+from garrison.config.unused import AGENT_SECTIONS
 from garrison.config.xml import XmlElement, decode_xml
 from garrison.ground.errors import ConfigError, Fault
 from garrison.ground.log import printable
@@ -46,14 +47,6 @@ Errors outside of a section, such as invalid XML, are reported for the first one
 _LOWER = str.maketrans(ascii_uppercase, ascii_lowercase)
 
 _ATTRIBUTES = ("name", "os", "profile", "overwrite")
-_OTHER_MODULES = (
-    "rootcheck",
-    "wodle",
-    "active-response",
-    "reports",
-    "logging",
-    "agent-upgrade",
-)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -236,7 +229,7 @@ def _with_section(config: AgentConfig, section: Section) -> AgentConfig:
         return replace(config, client=replace(config.client, force_reconnect_interval_s=interval))
     if is_scan_section(section.element):
         return replace(config, scans=with_scan_section(config.scans, section, is_pushed=True))
-    if name in _OTHER_MODULES:
+    if name in AGENT_SECTIONS:
         section.faults.warn(line, f"section <{name}> has no effect", "this agent does not have the module")
     else:
         found = f"invalid element in the configuration: '{printable(name, 60)}'"

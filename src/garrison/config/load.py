@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import hashlib
 import json
+import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -18,6 +19,9 @@ from garrison.config.xml import MAX_BYTES
 from garrison.ground.errors import ConfigError, Fault
 
 T = TypeVar("T")
+
+_COMMENT = re.compile(rb"(?s:<!--.*?(?:-->|\Z))|^#[^\n<]*", re.MULTILINE)
+"""A comment in XML or in the internal options."""
 
 MAX_REFUSALS = 20
 """Reported errors of a pushed configuration. Half as many hide some; twice as many fill the status of a node."""
@@ -136,9 +140,9 @@ def _internal(home: Home) -> dict[str, str]:
 def _read(path: Path) -> tuple[str, str]:
     try:
         content = _bounded(path)
-        return content.decode(), hashlib.sha256(content).hexdigest()
+        return _COMMENT.sub(_as_utf8, content).decode(), hashlib.sha256(content).hexdigest()
     except UnicodeDecodeError as error:
-        line = content[: error.start].count(b"\n") + 1
+        line = error.object[: error.start].count(b"\n") + 1
         fault = Fault(
             path=str(path), line=line, found="the file is not UTF-8 text", expected="save it as UTF-8"
         )
@@ -147,6 +151,11 @@ def _read(path: Path) -> tuple[str, str]:
         found = f"the file cannot be read: {error.strerror or error}"
         fault = Fault(path=str(path), line=0, found=found, expected="")
         raise ConfigError([fault]) from error
+
+
+def _as_utf8(comment: re.Match[bytes]) -> bytes:
+    """Stock programs read bytes, so comments of existing files may have any encoding."""
+    return comment[0].decode("utf-8", "replace").encode()
 
 
 def _bounded(path: Path) -> bytes:

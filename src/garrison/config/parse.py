@@ -7,10 +7,11 @@ Garrison does not use is one warning.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import PurePath
 from typing import Generic, Literal, TypeVar
 
+from garrison.config import unused
 from garrison.config.internal import LOCAL_FILE, override
 from garrison.config.model import (
     AgentConfig,
@@ -39,47 +40,6 @@ ROOT = "ossec_config"
 Kind = Literal["manager", "agent", "agent_conf"]
 
 _NODE_ONLY = ("cluster", "remote", "auth", "ruleset", "alerts")
-
-_UNUSED_SECTIONS = [
-    "rootcheck",
-    "syscheck",
-    "wodle",
-    "sca",
-    "vulnerability-detection",
-    "vulnerability-detector",
-    "indexer",
-    "command",
-    "active-response",
-    "localfile",
-    "logging",
-    "reports",
-    "database_output",
-    "syslog_output",
-    "integration",
-    "agentless",
-    "gcp-pubsub",
-    "gcp-bucket",
-    "osquery",
-    "cluster_config",
-    "fluent-forward",
-    "socket",
-    "task-manager",
-    "agent-upgrade",
-    "anti_tampering",
-    "client",
-    "client_buffer",
-    "remote",
-    "auth",
-    "ruleset",
-    "alerts",
-    "global",
-    "cluster",
-    "labels",
-    "api",
-    "rule_test",
-    "email_alerts",
-    "agent-key-polling",
-]
 
 T = TypeVar("T")
 
@@ -133,9 +93,10 @@ def parse_manager(
     responding = read_responding(take("command"), take("active-response"), globals_)
     options = _internal(internal, faults)
     outputs = read_outputs(take, options)  # before `read_global`, which reports the options that nobody read
+    global_ = manager_sections.read_global(globals_)
     config = ManagerConfig(
         outputs=outputs,
-        global_=manager_sections.read_global(globals_),
+        global_=replace(global_, jsonout_output=True) if outputs else global_,
         alerts=manager_sections.read_alerts(take("alerts")),
         cluster=read_cluster(sections.take("cluster"), faults),
         auth=auth,
@@ -147,12 +108,21 @@ def parse_manager(
         rule_test=manager_sections.read_rule_test(take("rule_test")),
         responding=responding,
         internal=options,
+        unread_sources=(*unused.unread_sources(sections.untaken()), *_closed_listeners(remotes)),
     )
     sections.finish()
     for layer in layers:
         layer.finish()
         faults.include(layer.faults)
     return _parsed(config, faults, sections.options)
+
+
+def _closed_listeners(remotes: Sequence[RemoteConfig]) -> list[str]:
+    return [
+        f"<remote> for syslog on port {remote.port} without <allowed-ips>"
+        for remote in remotes
+        if remote.connection == "syslog" and not remote.allowed_ips
+    ]
 
 
 def _layer(pushed: PushedLayer) -> _Sections:
@@ -245,15 +215,17 @@ class _Sections:
         self._sections = [section for section in self._sections if not is_wanted(section.element)]
         return taken
 
+    def untaken(self) -> list[XmlElement]:
+        return [section.element for section in self._sections if section.element.name not in self._taken]
+
     def finish(self) -> None:
         known = ", ".join(sorted(self._taken))
         for section in self._sections:
             element = section.element
             if element.name in self._taken:
                 warn_attributes(element, (), self._faults)
-            elif element.name in _UNUSED_SECTIONS:
-                name = printable(element.attributes.get("name", ""), 60)
-                shown = f'<{element.name} name="{name}">' if name else f"<{element.name}>"
+            elif element.name in unused.SECTIONS:
+                shown = unused.section_title(element)
                 self._faults.warn(element.line, f"section {shown} has no effect", "Garrison does not use it")
             else:
                 found = f"invalid element in the configuration: '{printable(element.name, 60)}'"

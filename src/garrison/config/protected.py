@@ -7,14 +7,17 @@ commands of log sources (`upload_configuration.remote_commands`):
     <cluster><engine_path>/tmp/x</engine_path></cluster>                                          never
     <cluster><nodes><node>203.0.113.9</node></nodes></cluster>                                    never
     <ruleset><rule_dir>../../srv/rules</rule_dir></ruleset>                                       never
+    <output><type>message</type><hook_url>slack://A/B/C?template=/srv/x</hook_url></output>       never
     <localfile><log_format>command</log_format><command>df -P</command></localfile>               as configured
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import PurePosixPath
 from typing import Any
+from urllib.parse import unquote
 
 from garrison.config.xml import XmlElement
 from garrison.ground.errors import Fault
@@ -51,6 +54,14 @@ MEMBERSHIP = frozenset({"cluster/key", "cluster/nodes"})
 BUCKET = "history/s3"
 """The option that sends all events away, signed with the host's own cloud role."""
 
+MESSAGE_URL = "output/hook_url"
+"""The URL of a message output. Apprise reads some of its parameters as files, and sends their content away. Files of the
+home folder are refused too, because they hold keys."""
+
+_FILE_PARAMETER = re.compile(r"[?&;][^?&;=]*(template|file|pgp)[^?&;=]*=")
+_LOCAL_SERVICE = re.compile(r"(vapid|macosx)://")
+"""Services that name files without a parameter, or start a program."""
+
 _PROTECTED = PROGRAMS | PATHS | MEMBERSHIP | {BUCKET}
 _SHOWN_CHARS = 80
 _EXCEPTIONS = "upload_configuration.remote_commands.%s.exceptions"
@@ -74,7 +85,7 @@ def refused_settings(
         is_allowed = option in PATHS and _is_inside(value, home)
         if value and not is_allowed and (option, value) not in known:
             section, *_, name = option.split("/")
-            has_secret = option in MEMBERSHIP or option == BUCKET
+            has_secret = option in {*MEMBERSHIP, BUCKET, MESSAGE_URL}
             shown = "" if has_secret else f": {printable(value, _SHOWN_CHARS)}"
             found.append(
                 Fault(
@@ -88,6 +99,8 @@ def refused_settings(
 
 
 def _named_by(option: str) -> str:
+    if option == MESSAGE_URL:
+        return "a file of the host, such as a template or a key"
     if option == BUCKET:
         return "another bucket"
     if option in MEMBERSHIP:
@@ -104,10 +117,18 @@ def _options(elements: Iterable[XmlElement], parent: str = "") -> Iterator[tuple
         option = parent + element.name
         if option == "global/smtp_server" and "/" not in element.text:
             continue  # a host, and no sendmail program
+        if option == "output" and any(kind.text == "message" for kind in element.named("type")):
+            yield from ((MESSAGE_URL, url) for url in element.named("hook_url") if _names_a_file(url.text))
         if option in _PROTECTED:
             yield option, element
         elif element.children and any(each.startswith(f"{option}/") for each in _PROTECTED):
             yield from _options(element.children, f"{option}/")
+
+
+def _names_a_file(url: str) -> bool:
+    """Looks at every spelling that Apprise may read: letters in any case, and percent codes."""
+    spellings = (url.lower(), unquote(url).lower(), unquote(unquote(url)).lower())
+    return any(_FILE_PARAMETER.search(text) or _LOCAL_SERVICE.search(text) for text in spellings)
 
 
 def _is_inside(path: str, home: str) -> bool:

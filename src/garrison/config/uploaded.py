@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from garrison.config.home import Home
-from garrison.config.load import load_layers, load_text
+from garrison.config.load import load_layers, load_manager, load_text
 from garrison.config.parse import kind_of, parse_manager
 from garrison.config.protected import protected_values, refused_commands, refused_settings
 from garrison.config.xml import XmlElement, decode_xml
@@ -16,11 +16,13 @@ MAX_SHOWN_FAULTS = 20
 """Half as many take the author more uploads; twice as many exceed the length of an answer."""
 
 
-def check_upload(text: str, home: Home, node_name: str, commands: Mapping[str, Any]) -> None:
+def check_upload(
+    text: str, home: Home, node_name: str, commands: Mapping[str, Any], *, may_change_eps: bool = True
+) -> None:
     """Raises `Refused` with all errors unless the node in `home` can run with the text.
 
     `commands` are the rules of `upload_configuration.remote_commands`. Options that name programs or paths of the host
-    must keep their present values.
+    must keep their present values, and so must `<limits><eps>` without `may_change_eps`.
     """
     path = str(home.conf)
     if not text.strip():
@@ -44,6 +46,10 @@ def check_upload(text: str, home: Home, node_name: str, commands: Mapping[str, A
         parsed = parse_manager(text, path, internal, load_layers(home))
     except ConfigError as error:
         raise Refused(short_text(error.faults), 1908) from error
+    if not may_change_eps and parsed.config.global_.eps != load_manager(home).config.global_.eps:
+        raise Refused(
+            "upload_configuration.limits.eps in api.yaml does not allow to change <limits><eps>", 1127
+        )
     if parsed.config.cluster.node_name != node_name:
         raise Refused("<node_name> cannot be changed while the node runs", 1127)
 

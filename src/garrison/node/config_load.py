@@ -32,6 +32,9 @@ SHOWN_NAMES = {
 }
 """Sections whose name in `etc/ossec.conf` differs from ours."""
 
+MAX_NAMES_CHARS = 260
+"""Names of sources in one problem, so that the whole text fits into the status. Further names begin another problem."""
+
 RELOADED = ("ruleset", "alerts", "responding", "outputs")
 """Sections that a reload applies; all others need a restart."""
 
@@ -114,6 +117,18 @@ class ConfigReload:
         if self._loaded.refused:
             faults.append(f"it conflicts with etc/ossec.conf and is not used: {self._loaded.refused[0]}")
         return [f"the pushed configuration: {fault}" for fault in faults if fault]
+
+    def unread_sources(self) -> list[str]:
+        """Return problems that together name each source of events that is configured and not read."""
+        names = [name.replace(": ", " ") for name in self.in_use.unread_sources]
+        remedy = "let an agent or another collector read them, and remove them from etc/ossec.conf"
+        groups: list[str] = []
+        for name in sorted(names, key=lambda name: name.startswith("<localfile>")):
+            if groups and len(groups[-1]) + len(name) < MAX_NAMES_CHARS:
+                groups[-1] += f", {name}"
+            else:
+                groups.append(name)
+        return [f"it does not read the configured sources {group}: {remedy}" for group in groups]
 
     def unknown_responses(self) -> str:
         """Return a problem when rules order responses that agents do not know, because the master has none of them."""

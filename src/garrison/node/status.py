@@ -147,6 +147,7 @@ class NodeStatus:
                 *self._problems(processes),
                 *intake.problems,
                 *losses,
+                *node.config_reload.unread_sources(),
             ],
             alarms=alarms,
             refusal=self.refusal(),

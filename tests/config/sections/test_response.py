@@ -109,8 +109,8 @@ def test_blocks_match_the_agent() -> None:
          "ossec.conf:4: error: invalid value for element 'location': 'here'; expected local, server, defined-agent or all"),
         (response("<command>plain</command><level>5</level>", "defined-agent"),
          "ossec.conf:4: error: <location> is defined-agent, but <agent_id> is missing; add an id such as <agent_id>001</agent_id>"),
-        (response("<command>plain</command><level>5</level><agent_id>0</agent_id>", "defined-agent"),
-         "ossec.conf:4: error: invalid value for element 'agent_id': '0'; expected an agent id such as 001; for the "
+        (response("<command>plain</command><level>5</level><agent_id>x</agent_id>", "defined-agent"),
+         "ossec.conf:4: error: invalid value for element 'agent_id': 'x'; expected an agent id such as 001; for the "
          "manager set <location>server</location>"),
         (response("<command>plain</command><rules_id>57a</rules_id>"),
          "ossec.conf:4: error: invalid value for element 'rules_id': '57a'; expected rule ids separated by commas, such as "

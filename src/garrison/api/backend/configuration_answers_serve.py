@@ -80,8 +80,11 @@ class ConfigurationAnswers:
     async def _set_configuration(self, asked: ReplaceConfiguration) -> Acknowledged:
         text = asked.text
         home, settings = self._deps.home, self._deps.settings
-        commands = settings.get("upload_configuration")["remote_commands"]
-        await asyncio.to_thread(check_upload, text, home, self._deps.node_name, commands)
+        rules = settings.get("upload_configuration")
+        commands, may_change_eps = rules["remote_commands"], rules["limits"]["eps"]["allow"]
+        await asyncio.to_thread(
+            check_upload, text, home, self._deps.node_name, commands, may_change_eps=may_change_eps
+        )
         await asyncio.to_thread(self._write, text)
         return Acknowledged()
 

@@ -103,7 +103,7 @@ def read_mail(
             for each in _addressed(general, mail, _recipients(section))
         ]
         found += [(section, each) for section in blocks for each in _email_alerts(section, mail)]
-    if not (smtp.server and smtp.sender and found):
+    if (is_on or found) and not (smtp.server and smtp.sender and found):
         section = (globals_ or reports)[0]
         section.faults.add(
             section.element.line,
@@ -176,7 +176,8 @@ def _email_alerts(section: Section, general: MailConfig) -> Iterator[OutputConfi
 
 
 def _reports(section: Section, smtp: SmtpConfig) -> Iterator[OutputConfig]:
-    require(section, "email_to")
+    if not section.texts("email_to"):
+        section.faults.warn(section.element.line, "section <reports> has no effect", "add <email_to>")
     section.ignore("type", "frequency")
     options = []
     for each in section.element.children:
@@ -195,7 +196,7 @@ def _reports(section: Section, smtp: SmtpConfig) -> Iterator[OutputConfig]:
         title=section.text("title", "Daily report"),
         srcip=section.text("srcip", ""),
         user=section.text("user", ""),
-        shows_logs=section.flag("showlogs", False),
+        shows_logs=section.text("showlogs", "").lower() == "yes",
     )
     recipients = _recipients(section)
     config = output_of(section, "report", "report", report, read_filter(section, group_is_pattern=True))

@@ -40,7 +40,9 @@ def _check_json_alerts(globals_: Sequence[Section]) -> None:
     settings = [(each, element) for each in globals_ if (element := each.last("jsonout_output")) is not None]
     for section, element in settings[-1:]:
         if element.text == "no":
-            section.wrong(element, "'yes', because the outputs read alerts.json")
+            section.faults.warn(
+                element.line, "<jsonout_output> counts as yes", "the outputs read alerts.json"
+            )
 
 
 def _named(found: Sequence[tuple[Section, OutputConfig]]) -> tuple[OutputConfig, ...]:

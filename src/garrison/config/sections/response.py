@@ -20,8 +20,8 @@ from garrison.config.sections import checks
 from garrison.config.sections.reading import Section, whole
 from garrison.config.xml import XmlElement
 
-MAX_TIMEOUT_S = 7 * 24 * 3_600
-"""Halving it refuses blocks of a week; doubling it keeps a wrongly blocked address for longer."""
+MAX_TIMEOUT_S = 2**31 - 1
+"""The largest `<timeout>` that stock managers read; a larger one is an error."""
 
 MAX_OFFENSES = 5
 """Half as many may refuse existing configurations; twice as many count only after the fifth offense."""
@@ -151,7 +151,9 @@ def _response(section: Section, commands: dict[str, _Command]) -> ResponseConfig
     section.ignore(*_OF_UPGRADES)
     is_off = section.flag("disabled", False)
     name, place = section.last("command"), section.last("location")
-    agent_id = _agent_id(section)
+    if (defined := section.last("agent_id")) is not None and whole(defined.text) == 0:
+        defined, is_off = None, is_off or _is_for_manager_as_agent(section, place)
+    agent_id = _agent_id(section) if defined is not None else None
     rule_ids = _rule_ids(section)
     level = section.number("level", 0, 0, 20)
     group = section.text("rules_group", None, checks.regex_check)
@@ -191,6 +193,16 @@ def _response(section: Section, commands: dict[str, _Command]) -> ResponseConfig
         rules_group=group,
         rules_id=rule_ids,
     )
+
+
+def _is_for_manager_as_agent(section: Section, place: XmlElement | None) -> bool:
+    """True for `defined-agent` with the id 000. Stock managers warn of such a response, and never run it."""
+    if place is None or "defined-agent" not in place.text.lower():
+        return False
+    section.faults.warn(
+        place.line, "the active response for agent 000 never runs", "set <location>server</location>"
+    )
+    return True
 
 
 def _places(section: Section, place: XmlElement, agent_id: str | None) -> frozenset[str] | None:

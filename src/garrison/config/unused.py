@@ -1,0 +1,65 @@
+"""Sections of 4.x that Garrison accepts without using them, and the sources of events among them. Pure.
+
+Source of the names: src/config/config.c of Wazuh 4.14.7.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from garrison.config.xml import XmlElement
+from garrison.ground.log import printable
+
+HOST_SOURCES = ("localfile", "syscheck", "rootcheck", "sca", "osquery")
+"""Sections that read the host of the configuration. On a manager's host, an agent reads these sources."""
+
+CLOUD_SOURCES = ("office365", "github", "ms-graph", "gcp-pubsub", "gcp-bucket")
+
+AGENT_SECTIONS = (
+    *HOST_SOURCES,
+    *CLOUD_SOURCES,
+    *"wodle active-response agent-upgrade anti_tampering fluent-forward logging reports socket".split(),
+)
+"""Sections that stock agents accept in a group's `agent.conf`, beside `client`, `client_buffer` and `labels`."""
+
+SECTIONS = (
+    *AGENT_SECTIONS,
+    *(
+        "agent-key-polling agentless alerts api auth client client_buffer cluster cluster_config command "
+        "database_output email_alerts global indexer integration labels remote rule_test ruleset syslog_output "
+        "task-manager vulnerability-detection vulnerability-detector wdb"
+    ).split(),
+)
+"""All sections of an `ossec.conf`. A manager and an agent each ignore those of the other."""
+
+_NO_SOURCES = ("agent-key-polling", "vulnerability-detector")
+"""Modules in `<wodle>` that send no events of their own."""
+
+
+def section_title(section: XmlElement) -> str:
+    """Return `<office365>`, or `<wodle name="aws-s3">` for a section with a name."""
+    name = printable(section.attributes.get("name", ""), 60)
+    return f'<{section.name} name="{name}">' if name else f"<{section.name}>"
+
+
+def unread_sources(sections: Iterable[XmlElement]) -> tuple[str, ...]:
+    """Return the enabled sources of events among a manager's unused sections, in the order of the file.
+
+    A log source is named by its file or command. A later section switches an earlier one of the same name off.
+    """
+    is_enabled: dict[str, bool] = {}
+    for section in sections:
+        options = {option.name: option.text for option in section.children}
+        title = section_title(section)
+        if section.name == "localfile":
+            source = options.get("alias") or options.get("command") or options.get("location", "")
+            is_enabled[f"{title} {printable(' '.join(source.split()), 80)}"] = True
+        elif section.name in (*HOST_SOURCES, *CLOUD_SOURCES, "agentless", "wodle"):
+            if "disabled" in options or "enabled" in options:
+                is_on = options.get("disabled") != "yes" and options.get("enabled") != "no"
+            else:
+                is_on = is_enabled.get(title, True)
+            if section.attributes.get("name") == "command":  # each such section is a module of its own
+                title += f" {printable(options.get('tag', ''), 80)}".rstrip()
+            is_enabled[title] = is_on and section.attributes.get("name") not in _NO_SOURCES
+    return tuple(title for title, is_on in is_enabled.items() if is_on)

@@ -1,0 +1,115 @@
+"""Valid files of 4.14 are accepted, and the status names each source of events that nobody reads."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from garrison.config import agent_conf
+from garrison.config.home import Home
+from garrison.config.load import load_manager
+from garrison.config.model import ManagerConfig
+from garrison.config.parse import parse_agent, parse_manager
+from garrison.config.uploaded import check_upload
+from garrison.ground.errors import Refused
+from tests.support.idle_node import idle_node
+from tests.support.played import played
+
+MAIN_SECTIONS = """agent-key-polling agent-upgrade agentless anti_tampering database_output fluent-forward gcp-bucket
+gcp-pubsub github logging ms-graph office365 rootcheck socket task-manager vulnerability-detection wdb""".split()
+SERVER = "<client><server><address>192.0.2.1</address></server></client>"
+RESPONSE = "<command><name>a</name><executable>b</executable><timeout_allowed>yes</timeout_allowed></command>"
+
+
+def config_of(text: str) -> ManagerConfig:
+    return parse_manager(f"<ossec_config>{text}</ossec_config>").config
+
+
+@pytest.mark.parametrize("name", MAIN_SECTIONS)
+def test_a_stock_section_is_one_warning_on_managers_and_agents(name: str) -> None:
+    section = f"<{name}><enabled>yes</enabled></{name}>"
+    for parsed in (
+        parse_manager(f"<ossec_config>{section}</ossec_config>"),
+        parse_agent(f"<ossec_config>{SERVER}{section}</ossec_config>"),
+    ):
+        assert [warning.found for warning in parsed.warnings] == [f"section <{name}> has no effect"]
+
+
+@pytest.mark.parametrize("name", ["office365", "github", "ms-graph", "gcp-pubsub", "socket"])
+def test_a_group_may_configure_modules_of_stock_agents(name: str) -> None:
+    assert (
+        len(agent_conf.check(f"<agent_config><{name}><enabled>yes</enabled></{name}></agent_config>", "x"))
+        == 1
+    )
+
+
+def test_stock_values_keep_their_meaning() -> None:
+    (syslog,) = config_of(
+        "<remote><connection>syslog</connection><allowed-ips>any</allowed-ips></remote>"
+    ).remotes
+    assert syslog.allowed_ips == ("0.0.0.0/0", "::/0")
+    assert (
+        config_of("<alerts><email_alert_level>20</email_alert_level></alerts>").alerts.email_alert_level == 20
+    )
+    assert config_of("<reports><title>nobody</title></reports>").outputs == ()
+    block = "<active-response><command>a</command><level>9</level>{}</active-response>"
+    month = config_of(RESPONSE + block.format("<location>local</location><timeout>2592000</timeout>"))
+    assert month.responding.responses[0].timeout_s == 2_592_000
+    never = config_of(RESPONSE + block.format("<location>defined-agent</location><agent_id>000</agent_id>"))
+    assert never.responding.responses == ()
+    without_json = "<global><jsonout_output>no</jsonout_output></global>"
+    assert config_of(
+        f"{without_json}<syslog_output><server>a</server></syslog_output>"
+    ).global_.jsonout_output
+    assert not config_of(without_json).global_.jsonout_output
+
+
+def test_hyphens_in_internal_options_and_comments_in_another_encoding_are_read(tmp_path: Path) -> None:
+    home = Home(tmp_path)
+    home.conf.parent.mkdir()
+    home.conf.write_bytes("<!-- geändert --><ossec_config><global/></ossec_config>".encode("latin-1"))
+    home.internal_options.write_bytes(
+        "# Größe\nvulnerability-detection.osdata_lru_size=1000\n".encode("latin-1")
+    )
+    assert load_manager(home).warnings == ()
+
+
+def test_only_enabled_sources_count_as_unread() -> None:
+    config = config_of("""
+        <office365><enabled>yes</enabled></office365> <github><enabled>no</enabled></github>
+        <wodle name="aws-s3"><disabled>no</disabled></wodle> <wodle name="osquery"><disabled>yes</disabled></wodle>
+        <syscheck><disabled>yes</disabled></syscheck> <syscheck><directories>/etc</directories></syscheck>
+        <localfile><log_format>syslog</log_format><location>/var/log/a</location></localfile>
+        <wdb><backup/></wdb> <remote><connection>syslog</connection></remote>""")
+    assert config.unread_sources == (
+        "<office365>",
+        '<wodle name="aws-s3">',
+        "<localfile> /var/log/a",
+        "<remote> for syslog on port 514 without <allowed-ips>",
+    )
+
+
+@played
+async def test_the_status_names_each_unread_source(tmp_path: Path) -> None:
+    node = idle_node(tmp_path)
+    assert node.config_reload.unread_sources() == []
+    logs = [f"/var/log/service-{number}.log" for number in range(40)]
+    sections = "".join(f"<localfile><location>{path}</location></localfile>" for path in logs)
+    node.home.conf.write_text(
+        f"{node.home.conf.read_text()}<ossec_config>{sections}<ms-graph/></ossec_config>"
+    )
+    await node.config_reload.reload()
+    problems = node.status.status().problems
+    assert all(any(name in problem[:400] for problem in problems) for name in ("<ms-graph>", *logs))
+
+
+def test_the_api_may_forbid_a_change_of_the_limit_of_events(tmp_path: Path) -> None:
+    home = Home(tmp_path)
+    home.conf.parent.mkdir()
+    home.conf.write_text(
+        "<ossec_config><global><limits><eps><maximum>9</maximum></eps></limits></global></ossec_config>"
+    )
+    check_upload(home.conf.read_text(), home, "node01", {}, may_change_eps=False)
+    with pytest.raises(Refused, match="<limits><eps>"):
+        check_upload("<ossec_config><global/></ossec_config>", home, "node01", {}, may_change_eps=False)
