@@ -71,7 +71,8 @@ def test_lines_that_had_no_room_are_asked_for(tmp_path: Path) -> None:
             assert (again.filter.since, again.filter.until, again.filter.ids) == (3, 4, ("4.0", "3.0"))
             node.alerts.answer = lambda name, asked: found(hit(5), hit(4, None), hit(3))
             short = await node.call("GET", ALERTS, {"node": "node01"})
-            assert of_items(short) == [("node01", "5.0")]
+            assert of_items(short) == [("node01", "5.0")] and short["data"]["is_complete"] is False
+            assert short["data"]["nodes"]["node01"]["fault"].startswith("the page ends after 1 alerts")
 
     asyncio.run(work())
 
@@ -317,7 +318,7 @@ def test_where_an_alert_comes_from_is_not_said_by_the_alert(tmp_path: Path) -> N
     asyncio.run(work())
 
 
-def test_a_field_that_no_readable_record_has_gives_a_hint(tmp_path: Path) -> None:
+def test_absent_fields_damaged_lines_and_cut_values_are_named(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             path = file_of(tmp_path / "searched", "2026-11-25")
@@ -333,6 +334,12 @@ def test_a_field_that_no_readable_record_has_gives_a_hint(tmp_path: Path) -> Non
             assert await hints(q="srcip=192.0.2.1") == [f"{absent} 'srcip'; did you mean 'data.srcip'?"]
             assert await hints(q="rule.level>=3 OR data.color=red") == [f"{absent} 'data.color'"]
             assert await hints("/count", by="rule.id,data.color") == [f"{absent} 'data.color'"]
+            path.write_bytes(lines_of([alert(NOON, log=b"x" * 200)]) + b"no alert\n")
+            assert await hints() == [
+                "node01: 1 lines in the files of this period are damaged and were not searched"
+            ]
+            counted = await node.call("GET", f"{ALERTS}/count", period | {"by": "full_log"})
+            assert counted["data"]["groups"][0]["values"] == ["x" * 159 + "…"]
             refusal = await node.call("GET", ALERTS, {"q": "rule.level=>3"}, status=400)
             assert refusal["error"] == 1409 and "at character 11" in refusal["detail"]
 

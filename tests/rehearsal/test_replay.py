@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 import pytest
 
@@ -140,3 +141,19 @@ def test_each_matching_sigma_rule_is_counted() -> None:
         ("kept", "same"),
     ]
     assert "matches: added" in " ".join(next(iter(found)).samples[0].reasons)
+
+
+def test_a_note_names_a_window_that_is_longer_than_the_warm_up() -> None:
+    slow = (
+        b'<rule id="100900" level="9" frequency="3" timeframe="86400"><if_matched_sid>200104</if_matched_sid>'
+    )
+    starter = load_folder(FOLDER)
+    file = SourceFile(
+        path="etc/rules/zz.xml",
+        text=b'<group name="a,">%b<description>Slow.</description></rule></group>' % slow,
+    )
+    replay = RulesetReplay(
+        starter, replace(starter, rules=(*starter.rules, file)), since=0, host_name=b"m", memory_bytes=1 << 24
+    )
+    assert replay.warm_up_s == 6 * 3600
+    assert any(note.startswith("Some rules remember 24 hours") for note in replay.notes())

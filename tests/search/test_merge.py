@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.search.merge import bands_of, merged_page, top_agents, top_rules
-from garrison.search.messages import AgentCount, CountedAlerts, FoundAlerts, Hit, RuleCount
+from garrison.search.merge import bands_of, has_exact_tops, merged_page, top_agents, top_rules
+from garrison.search.messages import MAX_ROWS, AgentCount, CountedAlerts, FoundAlerts, Hit, RuleCount
 
 HITS = st.lists(st.tuples(st.integers(0, 5), st.integers(0, 3)), max_size=12, unique=True)
 
@@ -41,3 +41,13 @@ def test_counts_are_added_up() -> None:
     assert bands_of(both, 2).low == [2, 3]
     assert [(rule.id, rule.count) for rule in top_rules(both, 2)] == [("2", 7), ("1", 5)]
     assert [(agent.id, agent.count) for agent in top_agents(both, 9)] == [("2", 7), ("1", 5), ("3", 5)]
+
+
+def test_the_top_agents_are_inexact_when_a_full_reply_lacks_one() -> None:
+    def counted(*agents: AgentCount) -> CountedAlerts:
+        return CountedAlerts(low=(), medium=(), high=(), rules=(), agents=agents)
+
+    many = [AgentCount(str(number), "", 2) for number in range(MAX_ROWS)]
+    loud = counted(AgentCount("loud", "", 9))
+    assert has_exact_tops([loud, counted(*many[1:])], 1)
+    assert not has_exact_tops([loud, counted(*many)], 1)

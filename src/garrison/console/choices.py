@@ -5,15 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 from garrison.console.ports import ApiFault
-from garrison.console.visit import Visit
-
-MAX_CHOICES = 500
-"""Halved, a list of choices misses more names; doubled, each page with such a list grows."""
+from garrison.console.visit import WHOLE_LIST, Visit
 
 
 async def names(visit: Visit, path: str) -> list[str]:
     """Return the names in a list of the API, such as `/groups`; an empty list if the API refuses."""
-    part = await visit.try_get(path, select="name", limit=MAX_CHOICES)
+    part = await visit.try_get(path, select="name", limit=WHOLE_LIST)
     return [each["name"] for each in part.value["affected_items"]] if part.value else []
 
 

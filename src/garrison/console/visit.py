@@ -24,6 +24,8 @@ from garrison.ground.tasks import run_all
 MAX_FIELDS = 5000
 _FOREIGN = re.compile("[\ud800-\udfff]")
 JSON, OCTETS = "application/json", "application/octet-stream"
+WHOLE_LIST = 100_000
+"""The largest `limit` of the API, for lists that a page shows without a pager."""
 CHANGED = 412
 """HTTP status of an upload whose file was changed by somebody else."""
 

@@ -160,6 +160,9 @@ class HistoryJob:
         with HistoryReader(Path(self._given.logs), kind, since, until) as reader:
             yield reader
             self._gaps += [f"not read: {fault}" for fault in reader.faults]
+            sealed = sum(segment.damaged for part in reader.parts for segment in part.segments)
+            if sealed or reader.damaged:
+                self._gaps.append(f"not read: damaged lines in the files of the {kind}")
 
     def _feed_events(self, feed: Callable[[list[Arrival]], None]) -> None:
         with self._history("events", self._period.since, self._period.until) as reader:

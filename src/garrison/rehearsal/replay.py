@@ -26,8 +26,7 @@ from garrison.rehearsal.changes import ChangeSample, ComparedRule, NodeChanges, 
 from garrison.rehearsal.period import DAY_S, MAX_SAMPLE_CHARACTERS, MAX_SAMPLES, sample_event
 
 MAX_WARM_UP_S = 6 * 3_600
-"""Time before the period whose events fill the windows of composite rules. Halved: slow rules miss more alerts at the
-start; doubled: short rehearsals read twice as much."""
+"""Time before the period whose events fill the windows of composite rules. A note names longer windows."""
 MAX_WATCHED = 100
 """Edited rules that get samples of missed events. Halved: large files get none for some rules; doubled: more traces."""
 MAX_REASON_CHARACTERS = 500
@@ -61,6 +60,9 @@ class RulesetReplay:
     @property
     def warm_up_s(self) -> int:
         """The time before the period that can influence an alert in it, at most MAX_WARM_UP_S."""
+        return min(MAX_WARM_UP_S, self._longest_memory_s())
+
+    def _longest_memory_s(self) -> int:
         spans = []
         for program in (self._old.program, self._new.program):
             spans += [
@@ -68,7 +70,7 @@ class RulesetReplay:
             ]
             spans += [rule.throttle.timeframe_s for rule in program.rules if rule.throttle]
             spans += [logic.timespan_s for logic in program.sigma.correlations.values()]
-        return min(MAX_WARM_UP_S, max(spans, default=0))
+        return max(spans, default=0)
 
     def notes(self) -> list[str]:
         """Return the new warnings of the changed ruleset, and a line about events that took too long."""
@@ -79,6 +81,11 @@ class RulesetReplay:
         if cut := sum(sum(analyzer.state.table.forgotten.values()) for analyzer in (self._old, self._new)):
             notes.insert(
                 0, f"The memory of detection dropped {cut} entries: rules that count may have missed alerts"
+            )
+        if (span_s := self._longest_memory_s()) > MAX_WARM_UP_S:
+            notes.append(
+                f"Some rules remember {span_s / 3600:.3g} hours, but only {MAX_WARM_UP_S // 3600} hours "
+                "before the period were replayed: their alerts at its start may differ"
             )
         return notes
 

@@ -123,7 +123,7 @@ class ClusterSearch:
     async def hints(
         self, wanted: AlertFilter, by: Sequence[str] = (), records: Sequence[Any] = ()
     ) -> list[str]:
-        """Return a sentence for each field of the query or of `by` that no record of the period has.
+        """Return a sentence for each field of the query or of `by` that no record has, and for damaged lines.
 
         Call it after `gather` or `page`. `records` are the shown ones, whose fields need no further search.
         """
@@ -138,13 +138,17 @@ class ClusterSearch:
                 since = max(wanted.since, *(reply.reached for reply in replies))
                 period = "of this period" if since == wanted.since else f"since {time_text(since * 1000)}"
                 hints.append(field_hint(field, f"the {wanted.kind} {period}"))
-        return hints
+        return hints + [
+            f"{node}: {outcome.damaged} lines in the files of this period are damaged and were not searched"
+            for node, outcome in self.outcomes.items()
+            if outcome.damaged
+        ]
 
     async def page(self, wanted: AlertFilter, offset: int, limit: int) -> tuple[list[MergedAlert], int]:
         """Return the newest records from `offset` on, and the number of all matches.
 
         The records of a later page are known only after all nodes have answered, so their lines are requested then.
-        The page is cut where lines are still missing.
+        The page is cut where lines are still missing, and that node's outcome says so.
         """
         request = FindAlerts(filter=wanted, want=offset + limit, has_lines=not offset)
         found = await self.gather(request, FoundAlerts)
@@ -156,7 +160,11 @@ class ClusterSearch:
                 for node, hits in lacking.items()
             }
             page = merge.with_lines(page, (await gather_answers(again)).answers)
-        return merge.before_gap(page), sum(each.matched for each in found.values())
+        if len(shown := merge.before_gap(page)) < len(page):
+            outcome = self.outcomes[node := page[len(shown)].node]
+            cut = f"the page ends after {len(shown)} {wanted.kind}, because the next ones did not arrive: ask for fewer"
+            self.outcomes[node] = replace(outcome, fault="; ".join(filter(None, (outcome.fault, cut))))
+        return shown, sum(each.matched for each in found.values())
 
 
 def _request_for(hits: list[Hit], wanted: AlertFilter) -> FindAlerts:

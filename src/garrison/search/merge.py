@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from garrison.search.messages import (
+    MAX_ROWS,
     AgentCount,
     CountedAlerts,
     CountedValues,
@@ -133,3 +134,14 @@ def empty_fields(by: Sequence[str], counted: CountedValues) -> list[str]:
         field for group in counted.groups for field, value in zip(by, group.values, strict=False) if value
     }
     return [field for field in by if field not in filled]
+
+
+def has_exact_tops(counted: Sequence[CountedAlerts], maximum: int) -> bool:
+    """Return False when a node had too many rules or agents to send its count of one of the most frequent."""
+    rules = {rule.id for rule in top_rules(counted, maximum)}
+    agents = {agent.id for agent in top_agents(counted, maximum)}
+    return all(
+        len(rows) < MAX_ROWS or shown <= {row.id for row in rows}
+        for reply in counted
+        for rows, shown in ((reply.rules, rules), (reply.agents, agents))
+    )

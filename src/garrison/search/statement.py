@@ -21,7 +21,7 @@ from garrison.query.sql import DUCKDB, SqlField, Statement, joined, re2_literal,
 from garrison.search.messages import AlertFilter, CountAlerts, CountValues
 
 MAX_VALUE_LENGTH = 160
-"""Characters of a value beside a count. Half cuts more of them; twice lets hostile logs enlarge the reply."""
+"""Characters of a value beside a count. A longer one ends in `…`, and counts with others that begin alike."""
 MAX_GROUPS = 100_000
 """Different values that one node counts. Half makes counts inexact sooner; twice takes more memory."""
 
@@ -106,7 +106,10 @@ def values_statement(request: CountValues) -> Statement:
         one = f"unnest(coalesce(nullif({value.text}, []), [NULL]))" if is_list else value.text
         names.append(f"value{len(names)}")
         found = Statement(f"SELECT *, {one} AS {names[-1]} FROM ({found.text})", value.values + found.values)
-    shown = ", ".join(f"left(coalesce({name}, ''), {MAX_VALUE_LENGTH})" for name in names)
+    shown = ", ".join(
+        f"if(length({name}) > {MAX_VALUE_LENGTH}, left({name}, {MAX_VALUE_LENGTH - 1}) || '…', coalesce({name}, ''))"
+        for name in names
+    )
     return Statement(
         f'SELECT count(*), epoch_ms(min("@timestamp")), epoch_ms(max("@timestamp")), {shown} FROM ({found.text}) '
         f"GROUP BY {', '.join(names)} ORDER BY 1 DESC LIMIT {MAX_GROUPS}",

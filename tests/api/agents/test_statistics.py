@@ -82,12 +82,12 @@ def test_pages_are_joined_and_start_again_when_the_numbers_changed() -> None:
         assert pages.item[span]["start"] == "2026-11-25T04:00:00Z"
 
 
-def test_an_agent_that_never_ends_its_pages_is_cut_off() -> None:
-    pages, count = CollectorPages(), 0
-    while pages.question is not None:
+def test_an_agent_that_never_ends_its_pages_gives_an_error() -> None:
+    pages = CollectorPages()
+    for _ in range(MAX_PAGES - 1):
         pages.receive(page(("/a",), remaining=True))
-        count += 1
-    assert count == MAX_PAGES
+    with pytest.raises(ApiError, match="more than 64 pages"):
+        pages.receive(page(("/a",), remaining=True))
 
 
 @pytest.mark.parametrize(

@@ -230,7 +230,7 @@ def test_an_alert_of_any_shape_is_a_row(alert: dict[str, Any]) -> None:
 def test_long_texts_are_cut() -> None:
     row = row_of({"full_log": "x" * 70_000, "data": {str(number): "y" * 999 for number in range(99)}})
     assert len(row.log) < 17_000 and len(row.json) < 17_000
-    assert len(row.facts) == 40 and len(row.facts[0].value) == 300
+    assert len(row.facts) == 40 and len(row.facts[0].value) == 300 + len(" …")
 
 
 def test_bars_stand_on_each_other() -> None:

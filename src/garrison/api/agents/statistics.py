@@ -21,7 +21,7 @@ Item = dict[str, Any]
 
 FIRST, NEXT = "getstate", "getstate next"
 MAX_PAGES = 64
-"""Pages of up to 64 KiB. Half of it cuts off the files of a busy agent; twice as many keep the caller waiting."""
+"""Pages of up to 64 KiB. The caller gets error 1118 for an agent with more."""
 
 _TIME = re.compile(r"(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d)", re.ASCII)
 _FIELDS: dict[str, type] = {
@@ -80,8 +80,10 @@ class CollectorPages:
                 self.item[name]["end"] = page["end"]
             else:
                 self.item[name] = page
-        if answer.get("remaining") is not True or self._pages >= MAX_PAGES:
+        if answer.get("remaining") is not True:
             self.question = None
+        elif self._pages >= MAX_PAGES:
+            raise failure(1118, f"the agent's statistics have more than {MAX_PAGES} pages")
         else:
             self.question = FIRST if answer.get("json_updated") is True else NEXT
 

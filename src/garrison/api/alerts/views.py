@@ -136,6 +136,7 @@ async def histogram(kind: Kind, call: Call, api: Api) -> dict[str, Any]:
         "high": bands.high,
         "rules": await _with_own_texts(_as_objects(merge.top_rules(counted, MAX_NAMED)), api),
         "agents": _as_objects(merge.top_agents(counted, MAX_NAMED)),
+        "is_exact": merge.has_exact_tops(counted, MAX_NAMED),
     }
     return envelope.data_result(data | _node_results(search))
 

@@ -93,6 +93,8 @@ class NodeAnswers:
         except ConfigError as error:
             raise Refused(short_text(error.faults), 1914) from error
         lines = list(found.faults[:MAX_SHOWN_FAULTS])
+        if more := len(found.faults) - len(lines):
+            lines.append(f"and {more} more; garrison check-rules lists them all")
         lines += [f"<{name}> needs a restart" for name in found.needs_restart]
         return items_answer(lines)
 

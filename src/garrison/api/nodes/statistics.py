@@ -114,7 +114,7 @@ def analysisd_stats(figures: OwnStatus) -> dict[str, float]:
     found |= {"other_events_decoded": figures.events}
     found |= {"events_processed": figures.events, "events_received": figures.events}
     found |= {
-        "events_dropped": 0,
+        "events_dropped": figures.lost,
         "alerts_written": figures.alerts,
         "firewall_written": 0,
         "fts_written": 0,

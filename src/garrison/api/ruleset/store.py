@@ -19,7 +19,7 @@ from garrison.shared.local_store import LocalStore
 Kind = Literal["rules", "decoders", "lists"]
 
 MAX_FILE_BYTES = 64 << 20
-"""Half of it cuts off very large lists; twice as many let one file take twice the memory."""
+"""Size of a file of rules, decoders or lists. A call that needs a larger one fails and names it."""
 
 MAX_FILES = 20_000
 """Half of it refuses very large rulesets; twice as many double the time of a list of files."""
@@ -120,9 +120,14 @@ class RulesetFiles:
         try:
             descriptor = os.open(self._root / folder / name, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
             with os.fdopen(descriptor, "rb") as file:
-                return file.read(MAX_FILE_BYTES)
+                content = file.read(MAX_FILE_BYTES + 1)
         except OSError as error:
             raise StoreError(f"{folder}/{name}", error.strerror or str(error)) from error
+        if len(content) > MAX_FILE_BYTES:
+            raise StoreError(
+                f"{folder}/{name}", f"the API reads no file of more than {MAX_FILE_BYTES >> 20} MiB"
+            )
+        return content
 
     def _items(self, kind: Kind) -> list[Item]:
         found: list[Item] = []

@@ -74,7 +74,9 @@ def band_of(level: int) -> str:
 def row_of(alert: Mapping[str, Any], *, is_event: bool = False) -> AlertRow:
     """Return the row of an alert, or of an event with its log as the title."""
     title = (
-        _text(alert.get("full_log"))[:MAX_FACT] if is_event else _text(member(alert, "rule", "description"))
+        cut(_text(alert.get("full_log")), MAX_FACT)
+        if is_event
+        else _text(member(alert, "rule", "description"))
     )
     level = member(alert, "rule", "level")
     is_level = isinstance(level, int)
@@ -138,9 +140,9 @@ def member(alert: Any, *names: str) -> Any:
     return alert
 
 
-def cut(text: str) -> str:
+def cut(text: str, limit: int = MAX_SHOWN) -> str:
     """Return the text, shortened if it is too long for a page."""
-    return text if len(text) <= MAX_SHOWN else f"{text[:MAX_SHOWN]} …"
+    return text if len(text) <= limit else f"{text[:limit]} …"
 
 
 def without_rule(condition: str, rule: str, is_events: bool = False) -> str:
@@ -176,7 +178,9 @@ def _facts(data: Any) -> Iterator[AlertField]:
     for name, value, is_single in islice(_leaves(data, "", 0), MAX_FACTS):
         can_ask = _PLAIN_NAME.fullmatch(name) and len(value) <= MAX_ASKED and "\0" not in value and is_single
         yield AlertField(
-            name=name, value=value[:MAX_FACT], condition=equality(f"data.{name}", value) if can_ask else ""
+            name=name,
+            value=cut(value, MAX_FACT),
+            condition=equality(f"data.{name}", value) if can_ask else "",
         )
 
 

@@ -16,7 +16,7 @@ from garrison.console.texts.drafts import (
     merge_drafts,
 )
 from garrison.console.texts.group_conf import conflicts
-from garrison.console.visit import CHANGED, PageData, Visit, path_part
+from garrison.console.visit import CHANGED, WHOLE_LIST, PageData, Visit, path_part
 
 ROWS = 100
 CONF = "agent.conf"
@@ -178,7 +178,7 @@ async def _editor(
         changes = await visit.try_get("/x/v1/files/versions", file=f"etc/shared/{name}/{CONF}", limit=1)
         values |= {
             "step": await _step(visit),
-            "files": await visit.try_get(f"{path}/files", limit=500),
+            "files": await visit.try_get(f"{path}/files", limit=WHOLE_LIST),
             "last": changes.value["affected_items"][0]
             if changes.value and changes.value["affected_items"]
             else None,

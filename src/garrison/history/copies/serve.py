@@ -157,6 +157,8 @@ class HistoryCopies:
             names += page.names
             if len(page.names) < PAGE_NAMES:
                 break
+        else:
+            raise PeerError(f"the node has more than {MAX_PAGES * PAGE_NAMES} segments")
         wanted = await asyncio.to_thread(lambda: set(current(filter(None, map(decode_segment, names)))))
         held = set(await asyncio.to_thread(folder.segments))
         for each in sorted(wanted - held, reverse=True):

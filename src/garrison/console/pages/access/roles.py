@@ -11,12 +11,10 @@ from garrison.console.choices import names
 from garrison.console.page import Page, PageRoute, Redirect, page_route
 from garrison.console.ports import ApiFault
 from garrison.console.session import message
-from garrison.console.visit import Visit, digest
+from garrison.console.visit import WHOLE_LIST, Visit, digest
 
 FIRST_CUSTOM_ID = 100
 """Users, roles and policies with smaller ids are built in."""
-WHOLE_LIST = 100_000
-"""The greatest `limit` of the API."""
 
 
 def routes() -> list[PageRoute]:

@@ -13,8 +13,6 @@ from garrison.console.visit import FormFields, Visit
 
 MAX_LOGS = 100
 """Lines of one test. Halved, rules with a high frequency cannot be tried; doubled, the answer takes twice as long."""
-MAX_LOG = 60_000
-"""Characters of a line. Halved, long events are cut; doubled, the log test refuses the request."""
 FORMATS = ("syslog", "json", "eventchannel", "audit", "command", "full_command", "multi-line")
 USUAL_LOCATION = "stdin"
 
@@ -58,9 +56,9 @@ def _page(visit: Visit, trials: list[LogTestResult], token: str, left_out: int =
 
 
 def logs_of(form: FormFields) -> list[str]:
-    """Return the lines of the form that contain a log."""
+    """Return the lines of the form that contain a log. The API refuses one that is too long."""
     lines = form.raw("logs").replace("\r\n", "\n").split("\n")
-    return [line[:MAX_LOG] for line in lines if line.strip()]
+    return [line for line in lines if line.strip()]
 
 
 def about_logs(form: FormFields) -> dict[str, str]:

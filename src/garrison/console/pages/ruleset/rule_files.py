@@ -20,12 +20,11 @@ from garrison.console.texts.drafts import TextDraft, draft_of_file, draft_of_for
 from garrison.console.texts.logtest_results import trial_of
 from garrison.console.texts.rule_items import OWN_FOLDERS, is_own
 from garrison.console.texts.rule_texts import overwriting, with_copy, written
-from garrison.console.visit import CHANGED, Visit, path_part, query_text
+from garrison.console.visit import CHANGED, WHOLE_LIST, Visit, path_part, query_text
 
 KINDS = {"rules": "rules", "decoders": "decoders", "lists": "list"}
 """Kinds of files, with their names in `/x/v1/validate`."""
 MAX_EDITED = 1 << 20
-ROWS = 500
 PATIENT = {"wait_for_complete": True}
 """Lifts the time limit of a call, because each check reads the whole ruleset."""
 
@@ -45,7 +44,7 @@ def routes() -> list[PageRoute]:
 
 async def files(visit: Visit) -> Page:
     """Show all files of rules and decoders, custom ones first."""
-    found = {kind: await visit.try_get(f"/{kind}/files", limit=ROWS) for kind in ("rules", "decoders")}
+    found = {kind: await visit.try_get(f"/{kind}/files", limit=WHOLE_LIST) for kind in ("rules", "decoders")}
     rows = [
         {**item, "kind": kind}
         for kind, part in found.items()
