@@ -89,6 +89,11 @@ def test_a_failed_node_is_reported_and_an_error_when_all_fail(tmp_path: Path) ->
             assert data["nodes"]["node01"]["fault"].startswith(
                 "the time limit was reached: only alerts since 2026-11-25T01:01"
             )
+            node.alerts.answer = lambda name, asked: (
+                Refused("not a search request") if name == "node02" else late
+            )
+            data = (await node.call("GET", ALERTS, {"q": "rule.level>=3"}))["data"]
+            assert data["nodes"]["node02"]["fault"].endswith("finish its upgrade")
             node.alerts.answer = lambda name, asked: Refused("busy", 6001)
             reply = await node.raw("GET", ALERTS, headers={"authorization": f"Bearer {node.token}"})
             assert reply.status == 429 and ("Retry-After", "5") in reply.headers

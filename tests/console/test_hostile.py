@@ -283,7 +283,7 @@ async def test_no_name_of_a_file_leads_elsewhere(tmp_path: Path, name: str) -> N
         api_of_all(lab)
         last = tmp_path / "api/configuration/security/public_key.pem"
         await until(last.is_file, what="what the API itself writes a moment later")
-        before = sorted(tmp_path.rglob("*"))
+        before = files_below(tmp_path)
         proof = next(iter(lab.console.sessions._all.values())).proof
         part = quote(name, safe="")
         places = [
@@ -306,4 +306,9 @@ async def test_no_name_of_a_file_leads_elsewhere(tmp_path: Path, name: str) -> N
         own = {
             f"etc/{kind}/{file}" for kind in ("rules", "decoders") for file in ("link.xml", "local_rules.xml")
         }
-        assert set(lab.node.cluster.files) <= own and sorted(tmp_path.rglob("*")) == before
+        assert set(lab.node.cluster.files) <= own and files_below(tmp_path) == before
+
+
+def files_below(home: Path) -> list[Path]:
+    """Return all paths but those of the users' store, which the node writes in the background."""
+    return sorted(path for path in home.rglob("*") if not path.is_relative_to(home / "api"))

@@ -102,7 +102,7 @@ class ClusterSearch:
             for node, each in failures.items()
             if isinstance(each, FabricError)
         }
-        faults = {node: str(error) for node, error in failures.items()} | silent | self._missing
+        faults = {node: _failure_text(error) for node, error in failures.items()} | silent | self._missing
         for node in (*silent, *self._missing):
             asked = {each: self.ask(node, request, kind, each) for each in self._live if each not in failures}
             copies = (await gather_answers(asked)).answers
@@ -165,6 +165,12 @@ class ClusterSearch:
             cut = f"the page ends after {len(shown)} {wanted.kind}, because the next ones did not arrive: ask for fewer"
             self.outcomes[node] = replace(outcome, fault="; ".join(filter(None, (outcome.fault, cut))))
         return shown, sum(each.matched for each in found.values())
+
+
+def _failure_text(error: Exception) -> str:
+    """A node of 0.3.0 refuses the newer parts of the query language with these words."""
+    is_older = str(error) == "not a search request"
+    return "the node does not know a part of this query: finish its upgrade" if is_older else str(error)
 
 
 def _request_for(hits: list[Hit], wanted: AlertFilter) -> FindAlerts:

@@ -41,6 +41,8 @@ _OF_ADDRESS = """(FROM records WHERE "source.ip" = ? UNION ALL FROM records WHER
     UNION ALL FROM records WHERE "destination.ip" = ? AND ("source.ip" IN (?, ?)) IS NOT TRUE
     UNION ALL FROM records WHERE "destination.ip" = ? AND ("source.ip" IN (?, ?)) IS NOT TRUE)"""
 """One scan for each column and spelling, because DuckDB uses no Bloom filter and skips no page for an OR."""
+_PATTERN_TEST = 'CASE WHEN contains(lower("{0}"), ?) THEN regexp_full_match(lower("{0}"), ?) END'
+"""The search for a part that every match has takes a third of the time of the regular expression."""
 _SEARCHED = {"alerts": "record", "events": '"event.original"'}
 
 
@@ -140,12 +142,9 @@ def _filter_condition(wanted: AlertFilter) -> Statement:
     if wanted.address:
         parts.append(_address(wanted.address.lower(), wanted.kind))
     if wanted.user:
-        pattern = user_pattern(wanted.user)
-        add(
-            """(regexp_full_match(lower("user.name"), ?) OR regexp_full_match(lower("source.user.name"), ?))""",
-            pattern,
-            pattern,
-        )
+        values = wanted.user.lower().rpartition("\\")[2], user_pattern(wanted.user)
+        actor, target = map(_PATTERN_TEST.format, RELATED["related.user"])
+        add(f"({actor} OR {target})", *values, *values)
     if wanted.rule_group:
         add('list_contains("rule.groups", ?)', wanted.rule_group)
     if wanted.text:
@@ -163,9 +162,7 @@ def _address(address: str, kind: Kind) -> Statement:
     """Return the test of the decoded addresses. The text of an event counts too, because many events have no decoder."""
     if ":" in address:
         pattern = address_pattern(address)
-        parts = [
-            Statement(f'regexp_full_match(lower("{name}"), ?)', (pattern,)) for name in RELATED["related.ip"]
-        ]
+        parts = [Statement(_PATTERN_TEST.format(name), (":", pattern)) for name in RELATED["related.ip"]]
         whole = f"(^|[^0-9a-f:]){pattern}($|[^0-9a-f:]|:($|[^0-9a-f:]))"
         in_log = Statement('regexp_matches(lower("event.original"), ?)', (whole,))
     else:
