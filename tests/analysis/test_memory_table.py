@@ -165,3 +165,18 @@ def test_guesses_from_many_addresses_hide_no_brute_force_from_one(others: int) -
             assert verdict is not None and verdict.rule is not None
         rules.append(verdict.rule.id)
     assert rules[7:] == [200110, 200112]
+
+
+def test_a_full_share_keeps_the_count_that_has_advanced() -> None:
+    """The share holds about 20 entries, and scanners that try once keep it full."""
+    analyzer, levels = Analyzer(program(), host_name=b"m", memory_bytes=26_000), {}
+    attack = {200 + 16 * guess: "Failed" for guess in range(8)} | {672: "Accepted"}
+    for second in range(0, 680, 4):
+        outcome, address = (
+            (attack[second], "203.0.113.9") if second in attack else ("Failed", f"10.0.0.{second // 4}")
+        )
+        log = f"Dec 10 10:00:00 gate sshd[9]: {outcome} password for u{address} from {address} port 4242 ssh2"
+        verdict = analyzer.analyze(Arrival("1", b"[001] (gate) any->x", log.encode(), AT + second))
+        assert verdict is not None
+        levels[second] = verdict.level
+    assert (levels[312], levels[672]) == (10, 12) and analyzer.forgotten > 100

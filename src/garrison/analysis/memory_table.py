@@ -3,13 +3,15 @@
     table ─▶ share of each sender ─▶ shelf for each topic ─▶ entries, the least recently written first
 
 Windows, Sigma groups, throttles, first-seen lines, `check_diff` and accumulators all keep their entries here. An entry
-stays until it expires. Only a full table drops entries earlier: it cuts the largest shares, and in them the largest
-shelves (max-min fairness). So a flood of new keys costs its own sender, and there only the flooded rule. Each cut is
-recorded for the status. Source: docs/decisions/040-memory-of-detection.md.
+stays until it expires. Only a full table drops entries earlier: it cuts the largest shares (max-min fairness). In a
+share, old entries of little worth on large shelves go first. So a flood of new keys costs its own sender, and there
+mostly the flooded rule. Each cut is recorded for the status. Source: docs/decisions/040-memory-of-detection.md.
 """
 
 from __future__ import annotations
 
+import heapq
+import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any, Final
@@ -32,11 +34,16 @@ STORED: Final = b"stored"
 NEVER: Final = 1e18
 """The expiry of entries that have none."""
 
-ENTRY_BYTES: Final = 330
+ENTRY_BYTES: Final = 380
 SHELF_BYTES: Final = 400
 SHARE_BYTES: Final = 420
 VALUE_BYTES: Final = 48
 """Memory of the objects around the data, measured on CPython 3.11 by `benchmarks/detection_memory.py`."""
+
+MAX_WORTH: Final = 16.0
+"""The worth of a count that lacks only its last event. An ordinary entry has the worth 1."""
+MIN_AGE: Final = 0.05
+"""Added to the spent part of an entry's lifetime, so that a flood within one second still loses by its size."""
 
 CUT_FRACTION: Final = 64
 """A full table frees this fraction of its bound at once, so that it sorts its senders seldom."""
@@ -79,16 +86,28 @@ class Shelf:
 
 
 class Entry:
-    """One value of the table. `expires_at` is in seconds since 1970."""
+    """One value of the table. Times are in seconds since 1970."""
 
-    __slots__ = ("expires_at", "key", "shelf", "size", "value")
+    __slots__ = ("expires_at", "key", "shelf", "size", "value", "worth", "written_at")
 
-    def __init__(self, key: Key, value: Any, shelf: Shelf, size: int, expires_at: float) -> None:
+    def __init__(self, key: Key, shelf: Shelf) -> None:
         self.key = key
-        self.value = value
         self.shelf = shelf
-        self.size = size
-        self.expires_at = expires_at
+        self.value: Any = None
+        self.size = 0
+        self.worth = 1.0
+        self.written_at = 0.0
+        self.expires_at = 0.0
+
+    def cut_order(self, at: float) -> float:
+        """Return a number that is lowest for the entry that a full table drops first."""
+        age = max(0.0, at - self.written_at) / max(1.0, self.expires_at - self.written_at)
+        return -self.shelf.size * (age + MIN_AGE) / self.worth
+
+
+def worth_of_count(counted: int, needed: int) -> float:
+    """Return the worth of an entry that has `counted` of the `needed` earlier events: 1 to `MAX_WORTH`."""
+    return MAX_WORTH if counted >= needed else math.pow(MAX_WORTH, counted / needed)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -130,25 +149,25 @@ class MemoryTable:
         entry = self._entries.get(key)
         return None if entry is None else entry.value
 
-    def put(self, key: Key, value: Any, sender: bytes, size: int, at: float, expires_at: float) -> None:
+    def put(
+        self, key: Key, value: Any, sender: bytes, size: int, at: float, expires_at: float, worth: float = 1.0
+    ) -> None:
         """Store or renew an entry. `size` is the memory of the value and of the key's values, in bytes.
 
-        `at` is the present time. A full table cuts entries afterwards, which may include this one.
+        `at` is the present time. A full table cuts entries afterwards, which may include this one. Entries of a higher
+        `worth` stay longer then.
         """
-        size += ENTRY_BYTES
         entry = self._entries.get(key)
         if entry is not None and not self._passes_to(sender, entry.shelf.share):
-            shelf = entry.shelf
-            del shelf.entries[entry]
-            growth = size - entry.size
-            entry.value, entry.size, entry.expires_at = value, size, expires_at
+            del entry.shelf.entries[entry]
         else:
             if entry is not None:
                 self._remove(entry)
-            shelf, growth = self._shelf(sender, key[0]), size
-            entry = self._entries[key] = Entry(key, value, shelf, size, expires_at)
-        shelf.entries[entry] = None
-        self._grow(shelf, growth)
+            entry = self._entries[key] = Entry(key, self._shelf(sender, key[0]))
+        entry.shelf.entries[entry] = None
+        self._grow(entry.shelf, size + ENTRY_BYTES - entry.size)
+        entry.value, entry.size, entry.worth = value, size + ENTRY_BYTES, worth
+        entry.written_at, entry.expires_at = at, expires_at
         self._writes += 1
         if self._writes >= WRITES_PER_SWEEP:
             self._writes = 0
@@ -257,30 +276,24 @@ class MemoryTable:
             self._cut_share(share, level, at)
 
     def _cut_share(self, share: Share, size: int, at: float) -> None:
-        shelves = sorted(share.shelves.values(), key=lambda shelf: -shelf.size)
-        level = _level([shelf.size for shelf in shelves], share.size - size)
-        for shelf in shelves:
-            if share.size <= size:
-                break
-            self._cut_shelf(shelf, level, at)
-
-    def _cut_shelf(self, shelf: Shelf, size: int, at: float) -> None:
-        oldest: list[Entry] = []
-        excess = shelf.size - size
-        for entry in shelf.entries:
-            if excess <= 0:
-                break
-            excess -= entry.size
-            oldest.append(entry)
-        kind, subject, _ = shelf.topic
-        listener, lost = self._on_cut.get(kind), 0
-        for entry in oldest:
+        """Drop entries until the share has at most `size`. Each shelf offers its oldest entry."""
+        queues = [list(shelf.entries)[::-1] for shelf in share.shelves.values()]
+        offers = [(queue[-1].cut_order(at), place) for place, queue in enumerate(queues)]
+        heapq.heapify(offers)
+        lost: dict[Topic, int] = {}
+        while offers and share.size > size:
+            place = heapq.heappop(offers)[1]
+            entry = queues[place].pop()
+            topic = entry.shelf.topic
             self._remove(entry)
-            lost += entry.expires_at >= at
-            if listener is not None:
-                listener(entry.key)
-        if lost:
-            self._note_cut(shelf.share.sender, kind, subject, lost, at)
+            if entry.expires_at >= at:
+                lost[topic] = lost.get(topic, 0) + 1
+            if topic[0] in self._on_cut:
+                self._on_cut[topic[0]](entry.key)
+            if queues[place]:
+                heapq.heappush(offers, (queues[place][-1].cut_order(at), place))
+        for (kind, subject, _), entries in lost.items():
+            self._note_cut(share.sender, kind, subject, entries, at)
 
     def _note_cut(self, sender: bytes, kind: str, subject: bytes, entries: int, at: float) -> None:
         self.forgotten[kind] += entries

@@ -13,7 +13,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from garrison.analysis.event import Event
-from garrison.analysis.memory_table import VALUE_BYTES, WINDOWS, Key, MemoryTable, Topic
+from garrison.analysis.memory_table import VALUE_BYTES, WINDOWS, Key, MemoryTable, Topic, worth_of_count
 from garrison.analysis.program import Correlation, Program, Rule, Search
 
 MAX_PREVIOUS: Final = 11
@@ -141,7 +141,8 @@ class EarlierEvents:
             window.size -= _size(*events.pop(0))
         if values and len(events) % (2 * plan.depth) == 0:
             _drop_unreachable(window, plan.depth)
-        self._table.put(key, window, event.sender(), window.size, event.at, event.at + plan.timeframe_s + 1)
+        expires_at, worth = event.at + plan.timeframe_s + 1, worth_of_count(len(window.events), plan.depth)
+        self._table.put(key, window, event.sender(), window.size, event.at, expires_at, worth)
 
     def search(self, search: Search, level: int, event: Event, previous: dict[int, bytes]) -> bool:
         """Return True if enough earlier events correlate; `previous` then gets their logs, the newest at 0.

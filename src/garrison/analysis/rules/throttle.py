@@ -25,6 +25,8 @@ FIRST_REMINDER: Final = 1_000
 """Events before the first reminder. Halved: short attacks alert once more; doubled: a flood looks small."""
 SERIES_BYTES: Final = 130
 """Memory of one series without its key."""
+SERIES_WORTH: Final = 0.1
+"""A full table drops series before counts, because a lost series only repeats an alert."""
 MAX_KEY_BYTES: Final = 1_024
 """Events with longer values always alert. Halved: long paths are not throttled; doubled: twice the memory."""
 
@@ -127,7 +129,7 @@ class Throttles:
             return True
         size = SERIES_BYTES + VALUE_BYTES * len(values) + sum(map(len, values))
         expires_at = series.seen_at + self._lifetimes_s[option.series]
-        self._table.put(key, series, event.sender(), size, event.at, expires_at)
+        self._table.put(key, series, event.sender(), size, event.at, expires_at, SERIES_WORTH)
         return is_admitted
 
 

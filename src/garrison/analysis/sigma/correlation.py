@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from hashlib import blake2b
 
 from garrison.analysis.event import Event
-from garrison.analysis.memory_table import SIGMA_GROUPS, MemoryTable
+from garrison.analysis.memory_table import SIGMA_GROUPS, MemoryTable, worth_of_count
 from garrison.analysis.sigma.model import CorrelationLogic
 from garrison.analysis.sigma.record import SEPARATOR, SigmaRecord, field_key
 
@@ -46,7 +46,10 @@ class CorrelationGroups:
                 return record
             if entries:
                 size = GROUP_BYTES + ENTRY_BYTES * len(entries)
-                self._table.put(key, entries, event.sender(), size, event.at, event.at + logic.timespan_s)
+                worth = worth_of_count(len(entries), logic.count - 1)
+                self._table.put(
+                    key, entries, event.sender(), size, event.at, event.at + logic.timespan_s, worth
+                )
         return None
 
     def _completes(
