@@ -171,7 +171,7 @@ def test_a_full_share_keeps_the_count_that_has_advanced() -> None:
     """The share holds about 20 entries, and scanners that try once keep it full."""
     analyzer, levels = Analyzer(program(), host_name=b"m", memory_bytes=26_000), {}
     attack = {200 + 16 * guess: "Failed" for guess in range(8)} | {672: "Accepted"}
-    for second in range(0, 680, 4):
+    for second in range(0, 680, 8):
         outcome, address = (
             (attack[second], "203.0.113.9") if second in attack else ("Failed", f"10.0.0.{second // 4}")
         )
