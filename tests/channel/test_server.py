@@ -570,3 +570,17 @@ def test_an_agent_that_says_the_same_is_reported_as_seen(tmp_path: Path) -> None
             await until(lambda: node.statuses == [("seen", "001"), ("keepalive", "001", True)])
 
     scene(play())
+
+
+def test_an_invalid_event_is_counted_and_logged(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    async def play() -> None:
+        async with running(Node(tmp_path)) as node:
+            agent = await StockAgent(WEB).connect(node.port)
+            await agent.hello()
+            agent.send(b"no queue", b"1:keepalive:--MARK--", b"1:log:line")
+            await until(lambda: node.events)
+            assert node.server.report().dropped["invalid_events"] == 1
+            assert "Invalid event from agent 'web01' (001): no queue" in caplog.text
+            agent.close()
+
+    scene(play())

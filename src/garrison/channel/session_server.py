@@ -55,7 +55,7 @@ class SessionDriver:
         self.rules = self._make_rules(is_udp=False)
         self.udp_rules = self._make_rules(is_udp=True)
         self.send_buffer_bytes = options.remoted_send_buffer_size
-        self.dropped = Counter({"agent_datagrams": 0, "messages_to_agents": 0})
+        self.dropped = Counter({"agent_datagrams": 0, "messages_to_agents": 0, "invalid_events": 0})
         is_shared = deps.claims is not None
         self._sent_counters = CounterStore(deps.counter_file, is_shared=is_shared)
         self.task_set = TaskSet("channel")
@@ -180,6 +180,7 @@ class SessionDriver:
             case effects_of.AdmitAgent():
                 self.admission.greet(peer, effect)
             case effects_of.ChannelLogLine(level=level, text=text):
+                self.dropped["invalid_events"] += isinstance(effect, effects_of.InvalidEvent)
                 self.log_line(peer.source, level, text)
             case effects_of.Close():
                 peer.close()

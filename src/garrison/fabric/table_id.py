@@ -128,8 +128,8 @@ def decode_table_id(text: bytes) -> TableId:
         isinstance(each, str) and _ID.fullmatch(each) for each in [*([found] if found else []), *replaced]
     ):
         raise PeerError("a table's id is out of range")
-    restored = {name: values[name] for name in ("positions", "restored_at") if name in values}
-    return convert({"id": found, "replaces": replaced, **restored}, TableId)
+    members: Document = {**values, "id": found}
+    return convert(members, TableId)
 
 
 async def read_table_id(bucket: Bucket, key: str, entropy: Entropy) -> TableId:

@@ -110,6 +110,16 @@ def add_file(logger: logging.Logger, path: Path, formatter: logging.Formatter) -
     logger.addHandler(handler)
 
 
+def lost_log_lines() -> int:
+    """The lines that the log files of this process could not take since its start."""
+    handlers = [
+        handler
+        for name in ("", ".clusterlog", ".api")
+        for handler in logging.getLogger(f"garrison{name}").handlers
+    ]
+    return sum(handler.lost_lines for handler in handlers if isinstance(handler, LogFile))
+
+
 class JournalStream(logging.StreamHandler[TextIO]):
     """Begins each line with its priority, so that `journalctl --priority` works. Source: sd-daemon(3)."""
 

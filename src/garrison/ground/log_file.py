@@ -33,6 +33,8 @@ class LogFile(logging.Handler):
         self._waiting: queue.Queue[tuple[bytes, threading.Event] | None] = queue.Queue(MAX_WAITING_LINES)
         self._is_behind = False
         self._lost = 0
+        self.lost_lines = 0
+        """Lines since the start that are not in the file."""
         self._thread = threading.Thread(target=self._write_lines, name=f"log {path.name}", daemon=True)
         self._thread.start()
 
@@ -51,6 +53,7 @@ class LogFile(logging.Handler):
             self._waiting.put_nowait((line, written))
         except queue.Full:
             self._lost += 1
+            self.lost_lines += 1
             return
         if not self._is_behind:
             self._is_behind = not written.wait(MAX_WAIT_S)
@@ -63,6 +66,7 @@ class LogFile(logging.Handler):
                 line = b"(%d lines are missing here, because the disk did not take them)\n" % lost + line
             if not self._write(line):
                 self._lost += lost + 1
+                self.lost_lines += 1
             if self._waiting.empty():
                 self._is_behind = False
             written.set()

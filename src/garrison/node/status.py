@@ -14,6 +14,7 @@ from garrison.cluster.status.losses import RecentLosses
 from garrison.cluster.status.report import NodeReport
 from garrison.ground import version
 from garrison.ground.garbage import ConnectionWaves, freeze
+from garrison.ground.log import lost_log_lines
 from garrison.pipeline.event_counts_store import REPORTED, KillLoss
 from garrison.registry.statuses.model import by_state
 from garrison.search.cluster_client import down_text
@@ -81,9 +82,15 @@ class NodeStatus:
         return sum(child.lost_events for child in children if child is not None)
 
     def _intake(self) -> IntakeReport:
-        """Return the losses and problems of all ports that take events."""
-        servers = [*self._node.syslog, *filter(None, [self._node.agents])]
-        return joined_reports([server.report() for server in servers])
+        """Return the losses and problems of all ports that take events, and the node's other losses."""
+        node = self._node
+        others = {
+            "journal_messages": node.event_journals.skipped,
+            "node_messages": node.link.dropped_messages,
+            "log_lines": lost_log_lines(),
+        }
+        agents = node.agents.report() if node.agents is not None else IntakeReport()
+        return joined_reports([agents, *(server.report() for server in node.syslog), IntakeReport(others)])
 
     def _reading(self) -> HistoryReading:
         node = self._node

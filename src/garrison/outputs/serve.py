@@ -126,7 +126,7 @@ class OutputSet:
 
         It reads the saved cursors, so it blocks. An output with an unreadable cursor needs all files.
         """
-        names = {}
+        names: dict[Path, str] = {}
         for config in self._configs:
             store = OutputStore(self._context(config=config))
             marks = store.files.marks(store.saved_cursor() or OutputCursor(date.min))

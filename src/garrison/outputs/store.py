@@ -29,8 +29,7 @@ from garrison.outputs.follow_load import FollowedFiles
 log = logging.getLogger(__name__)
 
 MAX_DEAD_BYTES = 64 << 20
-"""A larger file of dead letters replaces the one before it. Half forgets reasons sooner; twice lets a destination that
-refuses everything take more of the disk."""
+"""A larger file of dead letters replaces the one before it, whose deletion is an error in the log."""
 
 
 class DeadLetter(msgspec.Struct, frozen=True):
@@ -86,6 +85,8 @@ class OutputStore:
         make_folder(path.parent, FOLDER_MODE)
         with _store_errors(path):
             if path.exists() and path.stat().st_size > MAX_DEAD_BYTES:
+                if Path(f"{path}.1").exists():
+                    log.error("The dead letters in %s.1 are deleted, because newer ones need the room", path)
                 path.replace(f"{path}.1")
             with os.fdopen(SystemDisk().open(path), "ab") as file:
                 if file.tell() and os.pread(file.fileno(), 1, file.tell() - 1) != b"\n":

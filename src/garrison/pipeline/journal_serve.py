@@ -39,6 +39,9 @@ STEPS = 32
 """Parts into which a replay divides suspect events. Half needs more restarts to find a fatal one; twice makes each of
 them slower."""
 
+MAX_STEP_BYTES = 4 << 20
+"""Unpacked events in one step of a replay. One read of compressible lines would else block the node for seconds."""
+
 log = logging.getLogger(__name__)
 
 
@@ -77,6 +80,8 @@ class NodeJournals:
         self._wakeup = Wakeup()
         self._fault = ""
         self.agents = EventJournal(home, mode, "agents", clock)
+        self.skipped = 0
+        """Messages that a replay could not pass on: fatal ones, those without a key, and one for a damaged end."""
         self.replayed = asyncio.Event()
         """Set when the journals of the last run are replayed."""
 
@@ -162,6 +167,7 @@ class NodeJournals:
         queue = "1" if segment.path.name.endswith("-api") else "2"
         events = [event for record in segment.records for event in self._events(record, queue)]
         if segment.damaged_bytes:
+            self.skipped += 1
             log.error("The last %d bytes of %s are damaged and skipped.", segment.damaged_bytes, segment.path)
         done, suspect_end = segment.replayed, min(segment.replaying, len(events))
         if suspect_end - done == 1:
@@ -171,7 +177,7 @@ class NodeJournals:
         if done < len(events):
             log.info("Replaying %d events of the event journal.", len(events) - done)
         while done < len(events):
-            end = min(done + step, suspect_end) if done < suspect_end else len(events)
+            end = min(done + step, suspect_end) if done < suspect_end else _step_end(events, done)
             written = asyncio.Event()
             segment.note(done, end)
             self._analysis.offer_own(events[done:end])
@@ -194,11 +200,13 @@ class NodeJournals:
             elif event := read_event(agent, *split_number(message), record.at):
                 yield event_of(event)
         if unreadable:
+            self.skipped += unreadable
             text = "%d messages in the event journal are skipped, because no key of agent '%s' opens them."
             log.warning(text, unreadable, printable(record.source))
 
     def _set_aside(self, event: Event) -> None:
         queue, location, message, at, identity = event
+        self.skipped += 1
         self._ban(identity)
         self._fatal_texts.add(message)
         path = self._home.fatal_events
@@ -229,6 +237,15 @@ class NodeJournals:
         for folder in self._folders:
             with contextlib.suppress(OSError):  # missing, or not empty
                 folder.rmdir()
+
+
+def _step_end(events: Sequence[Event], first: int) -> int:
+    size_bytes = 0
+    for place in range(first, len(events)):
+        size_bytes += len(events[place][2])
+        if size_bytes >= MAX_STEP_BYTES:
+            return place + 1
+    return len(events)
 
 
 def _decrypted(agent: Agent | None, envelopes: Sequence[bytes]) -> Iterator[bytes | None]:

@@ -21,6 +21,7 @@ from garrison.channel.protocol.effects import (
     Close,
     Deliver,
     FindAgent,
+    InvalidEvent,
     KeepaliveReceived,
     MoreWaiting,
     RefusedVersion,
@@ -248,8 +249,9 @@ def test_control_messages_of_the_vectors() -> None:
 
 def test_messages_that_are_no_events_are_dropped_and_the_connection_stays() -> None:
     session, wire = live()
-    for message in (b"12345", b"1:", b"1:no end of location", b"1:keepalive:x"):
-        assert session.receive(wire(message), 0, 0) == []
+    for message in (b"12345", b"1:", b"1:no end of location"):
+        assert [type(effect) for effect in session.receive(wire(message), 0, 0)] == [InvalidEvent]
+    assert session.receive(wire(b"1:keepalive:x"), 0, 0) == []
     assert not session.closed
 
 
@@ -331,7 +333,7 @@ def test_messages_that_inflate_end_a_step_early() -> None:
     assert sum(len(event.text) for event in effects[0].events) <= MAX_STEP_BYTES + 65_408
     nothing = b"".join(wire(b"1:" + b"x" * 65_000) for _ in range(20))
     session, wire = live()
-    assert session.receive(nothing, 0, 0) == [MoreWaiting()], "other messages cost as much as events"
+    assert session.receive(nothing, 0, 0)[-1] == MoreWaiting(), "other messages cost as much as events"
 
 
 def test_padding_counts_as_work() -> None:

@@ -20,7 +20,7 @@ from garrison.config.sections.log_pattern import MAX_SLOW, BadPattern, LogPatter
         (
             "^(?!.*(?:debug|trace|verbose)).*error",
             b'{"level":"info","message":"user"}, ' * 200 + b"error",
-            False,
+            None,
         ),
         ("^(?!.*(?:debug|trace|verbose))", b'{"level":"info","message":"user"}, ' * 200, True),
         (r"a\h+b", b"a \t b", True),
@@ -28,7 +28,7 @@ from garrison.config.sections.log_pattern import MAX_SLOW, BadPattern, LogPatter
         ("a++b", b"aaab", True),
     ],
 )
-def test_matches(source: str, line: bytes, is_in: bool) -> None:
+def test_matches(source: str, line: bytes, is_in: bool | None) -> None:
     assert LogPattern(source).is_in(line) is is_in
 
 
@@ -88,3 +88,9 @@ def test_patterns_that_stock_agents_cannot_bear_are_known_by_a_line(source: str)
 )
 def test_usual_patterns_are_left_alone(source: str) -> None:
     assert slow_line(source) == ""
+
+
+def test_a_line_that_is_not_read_to_its_end_is_never_said_to_have_no_match() -> None:
+    pattern = LogPattern("(?<!not )wanted")
+    assert pattern.is_in(b"a " * 3000 + b"wanted") is None
+    assert pattern.is_in(b"wanted " + b"a " * 3000) is True and pattern.is_in(b"other") is False

@@ -46,7 +46,7 @@ def _differences(present: Security, saved: Security) -> list[str]:
             if kind in ("users", "roles") and one is not None and other is not None:
                 other = replace(other, generation=one.generation)
             if one != other:
-                names.append(f"{kind} '{(other or one).name}'")
+                names.append(f"{kind} '{(there if number in there else here)[number].name}'")
     if (present.token_s, present.mode) != (saved.token_s, saved.mode):
         names.append("the lifetime of tokens or the mode of rights")
     return names

@@ -122,6 +122,11 @@ class ChannelLogLine:
 
 
 @dataclass(frozen=True, slots=True)
+class InvalidEvent(ChannelLogLine):
+    """The line about a message that is neither a control message nor an event. It counts as a loss."""
+
+
+@dataclass(frozen=True, slots=True)
 class MoreWaiting:
     """Complete messages are left. Stop reading, let other peers have their turn, then call `go_on`."""
 

@@ -17,6 +17,7 @@ from garrison.channel.protocol.effects import (
     ChannelLogLine,
     Deliver,
     Effect,
+    InvalidEvent,
     KeepaliveReceived,
     RefusedVersion,
     SendMessage,
@@ -58,6 +59,14 @@ def read_event(agent: Agent, number: bytes, message: bytes, at: float) -> AgentE
     return AgentEvent(
         agent, queue, location, text, at, number and receipts.event_id(agent.id, number, message)
     )
+
+
+def _is_event(message: bytes) -> bool:
+    try:
+        split_event(message)
+    except PeerError:
+        return False
+    return True
 
 
 class MessageReader:
@@ -103,6 +112,13 @@ class MessageReader:
             self.last_number = number or self.last_number
         if event := read_event(agent, number, message, at):
             self._events.append(event)
+        elif not _is_event(message):
+            return [
+                InvalidEvent(
+                    logging.WARNING,
+                    f"Invalid event from agent '{agent.name}' ({agent.id}): {printable(message, 60)}",
+                )
+            ]
         return []
 
     def take_events(self) -> list[Effect]:

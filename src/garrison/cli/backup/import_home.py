@@ -115,6 +115,8 @@ def print_rule_count(home: Home) -> None:
             f"MISSING ALERTS: the ruleset has {len(broken)} errors; faulty files are disabled until they are corrected:"
         )
         print("\n".join(f"  {line}" for line in broken[:MAX_SHOWN]))
+        if len(broken) > MAX_SHOWN:
+            print(f"  and {len(broken) - MAX_SHOWN} more: garrison check-rules lists all of them")
         return
     print(f"{program.rule_count} rules are in use.")
     left = [str(warning) for warning in program.warnings if "left out" in warning.found]

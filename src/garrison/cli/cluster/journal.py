@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import argparse
+import sys
 
 from garrison.cli.cluster.tables import table
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.time_text import utc_text
 from garrison.cluster.control.client import print_json
+from garrison.cluster.journal.changes import MAX_KEPT
 from garrison.cluster.questions.status import ListChanges
 from garrison.ground.log import printable
 
@@ -21,6 +23,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     """Print the recorded changes, the newest first."""
     changes = find_target(options).ask(ListChanges())
+    if len(changes) >= MAX_KEPT:
+        print(
+            f"The journal keeps the last {MAX_KEPT} changes; older ones are in the nodes' logs/ossec.log",
+            file=sys.stderr,
+        )
     if options.json:
         print_json(changes)
         return 0

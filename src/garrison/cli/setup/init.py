@@ -38,7 +38,7 @@ from garrison.shared.merge import AGENT_CONF_TEMPLATE
 from garrison.wire.response_order import encode_table
 
 MAX_SECRET_LINE = 2048
-"""Characters. Halved, a long password is cut; doubled, more of a wrong file is read before it is refused."""
+"""Characters of a key or password in a file. A longer line is refused."""
 
 
 API_YAML = """\
@@ -205,6 +205,8 @@ def _read_secret(name: str) -> str:
         raise argparse.ArgumentTypeError(f"{name}: {error.strerror}") from error
     except UnicodeDecodeError as error:
         raise argparse.ArgumentTypeError(f"{name}: not a text in UTF-8") from error
+    if len(line) >= MAX_SECRET_LINE:
+        raise argparse.ArgumentTypeError(f"{name}: its first line has {MAX_SECRET_LINE} characters or more")
     if not line:
         raise argparse.ArgumentTypeError(f"{'standard input' if name == '-' else name}: the line is empty")
     return line

@@ -16,7 +16,7 @@ from garrison.fabric.records import StoredName, decode_record, encode_record
 
 BUCKET = "journal"
 MAX_KEPT = 1_000
-"""Entries in the journal. Halved, older changes are lost sooner; doubled, reading the journal takes twice as long."""
+"""Entries in the journal. An older one moves to the log of the node that records the next change."""
 
 MAX_ABOUT = 300
 """Characters of a text. Halved, long lists of agents are cut off sooner; doubled, the journal needs more memory."""

@@ -16,6 +16,7 @@ from garrison.cluster.journal.changes import (
 from garrison.fabric.link import ClusterLink
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import EngineAway, FabricError, KeyTaken, PeerError, Refused
+from garrison.ground.log import printable
 
 log = logging.getLogger(__name__)
 
@@ -47,7 +48,11 @@ class Journal:
     async def _forget(self) -> None:
         try:
             bucket = await self._link.bucket(BUCKET)
-            for key in surplus(entry.key for entry in await bucket.entries()):
+            entries = {entry.key: entry.value for entry in await bucket.entries()}
+            for key in surplus(entries):
+                log.info(
+                    "The journal is full, so it drops its oldest change: %s", printable(entries[key], None)
+                )
                 await bucket.delete(key)
         except (FabricError, Refused) as error:
             log.warning("The journal is longer than it should be, until the next change: %s", error)

@@ -15,10 +15,10 @@ from garrison.config.outputs.model import MAX_OUTPUTS
 from garrison.ground.questions import Count
 
 MAX_PROBLEMS = 20
-"""Halved, a node with many faults hides some; doubled, a faulty node can fill more of the status."""
+"""Problems of another node in the status. The last one gives the number of the others."""
 
 MAX_TEXT = 400
-"""Characters of a text. Halved, remedies may be cut off; doubled, a faulty node can fill more of the status."""
+"""Characters of a text. A longer one ends with `...`."""
 
 
 _Text = Annotated[str, Meta(max_length=MAX_TEXT)]
@@ -92,6 +92,9 @@ def shortened(report: NodeReport) -> NodeReport:
     problems, alarms = (
         tuple(_one_line(text) for text in texts[:MAX_PROBLEMS]) for texts in (report.problems, report.alarms)
     )
+    if len(report.problems) > MAX_PROBLEMS:
+        hidden = len(report.problems) - MAX_PROBLEMS + 1
+        problems = (*problems[:-1], f"it has {hidden} more problems: correct the others first")
     outputs = tuple(replace(output, **_clean_texts(output)) for output in report.outputs)
     return replace(report, problems=problems, alarms=alarms, outputs=outputs, **_clean_texts(report))
 
@@ -101,4 +104,5 @@ def _clean_texts(part: NodeReport | OutputStatus) -> dict[str, Any]:
 
 
 def _one_line(text: str) -> str:
-    return "".join(each if each.isprintable() else " " for each in text[:MAX_TEXT])
+    shown = text if len(text) <= MAX_TEXT else f"{text[: MAX_TEXT - 3]}..."
+    return "".join(character if character.isprintable() else " " for character in shown)

@@ -82,7 +82,7 @@ class LogPattern:
             return self._linear.search(line) is not None
         if self.is_given_up:
             return None
-        if len(line) > MAX_COUNTED_BYTES:
+        if is_cut := len(line) > MAX_COUNTED_BYTES:
             line = line[:MAX_COUNTED_BYTES] + b"\0"  # so that `$` does not match at the cut
         began = time.thread_time()
         found: bool | None = None
@@ -92,7 +92,7 @@ class LogPattern:
             self._slow += 1
         self._slow += int((time.thread_time() - began) / SLOW_S)
         self.is_given_up = self._slow >= MAX_SLOW
-        return found
+        return None if is_cut and not found else found
 
 
 def slow_line(source: str) -> str:
