@@ -11,7 +11,7 @@ import pytest
 
 from garrison.config.model import HistoryConfig, RetentionConfig
 from garrison.ground.clock import SystemClock
-from garrison.history.folder_store import SegmentFolder
+from garrison.history.folder_store import EXPORT_PREFIX, ROOT, SegmentFolder
 from garrison.history.keeper_serve import HistoryKeeper
 from garrison.history.logs_load import log_paths
 from garrison.history.reader_load import HistoryReader
@@ -126,3 +126,95 @@ def test_only_parquet_files_lie_among_the_segments_also_after_an_upgrade(tmp_pat
     tidy(tmp_path, HistoryConfig(), round(NOON * 1000))
     assert suffixes(folder.path) == [".parquet"]
     assert sorted(folder.segments()) == segments and folder.words(segments[-1])
+
+
+def spanning(first_days: float, last_days: float) -> StoredFile:
+    return stored("events", 0)._replace(
+        first_ms=NOW_MS - int(first_days * DAY_MS), last_ms=NOW_MS - int(last_days * DAY_MS)
+    )
+
+
+@pytest.mark.parametrize(
+    ("ages", "deleted"),
+    [
+        ([(31, 29), (15, 15)], []),
+        ([(31, 30), (15, 15)], []),
+        ([(32, 30.1), (15, 15)], [0]),
+        ([(45, 44), (40, 1)], []),  # a pause of 43 days is no age
+        ([(60, 60), (45, 45), (5, 5)], []),
+        ([(71, 71), (45, 45), (5, 5)], [0]),
+        ([(31, 31), (1, 1)], [0]),
+    ],
+)
+def test_a_file_expires_with_its_newest_record(ages: list[tuple[float, float]], deleted: list[int]) -> None:
+    files = [spanning(*each) for each in ages]
+    assert list(expired(files, HistoryConfig(), NOW_MS, 1 << 40)) == [files[number] for number in deleted]
+
+
+@pytest.mark.parametrize(("alerts", "events", "kept"), [(1, 12, (1, 9)), (12, 1, (9, 1)), (8, 8, (5, 5))])
+def test_each_kind_gets_half_of_the_disk_and_all_that_the_other_leaves(
+    alerts: int, events: int, kept: tuple[int, int]
+) -> None:
+    files = [stored("alerts", day) for day in range(alerts)] + [
+        stored("events", day) for day in range(events)
+    ]
+    gone = expired(files, HistoryConfig(max_disk_percent=50), NOW_MS, 2000)
+    assert (
+        tuple(sum(each.kind == kind and each not in gone for each in files) for kind in ("alerts", "events"))
+        == kept
+    )
+
+
+def test_a_segment_stays_until_its_last_alert_expires_and_the_log_names_the_span(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    for days in (3, 2, 1):
+        write_alerts(tmp_path, NOON - days * 86400 - 60, NOON - days * 86400 + 60)
+    seal_all(tmp_path)
+    with caplog.at_level(logging.INFO):
+        tidy(tmp_path, HistoryConfig(alerts=RetentionConfig(max_age_s=86400)), NOW_MS)
+    assert times_of(tmp_path) == [NOON - 86460, NOON - 86340]
+    assert "from 2026-11-22T11:59:00Z to 2026-11-23T12:01:00Z" in caplog.text
+
+
+def old_spool(logs: Path, at: float) -> Path:
+    spool(logs, [arrived(alert(at))])
+    path = log_paths(logs, "events")[-1][1]
+    os.utime(path, (at, at))
+    return path
+
+
+def test_a_sealed_spool_file_stays_while_it_is_fresh_or_one_segment_is_damaged(tmp_path: Path) -> None:
+    for at in (NOON - 1, NOON):
+        path = old_spool(tmp_path, at)
+        newest = seal_all(tmp_path)[0]
+    tidy(tmp_path, HistoryConfig(), NOW_MS + 1000)
+    assert path.exists()
+    SegmentFolder(tmp_path, "events").file_of(newest).write_bytes(b"damaged")
+    tidy(tmp_path, HistoryConfig(), NOW_MS + DAY_MS)
+    assert path.exists()
+
+
+def test_unsealed_events_expire_but_unsealed_alerts_do_not(tmp_path: Path) -> None:
+    events, alerts = old_spool(tmp_path, NOON - 2 * 86400), write_alerts(tmp_path, NOON - 2 * 86400)
+    os.utime(alerts, (NOON - 2 * 86400,) * 2)
+    limit = RetentionConfig(max_age_s=86400)
+    tidy(tmp_path, HistoryConfig(alerts=limit, events=limit), NOW_MS)
+    assert (events.exists(), alerts.exists()) == (False, True)
+
+
+def test_the_folder_of_an_export_is_deleted_after_a_day(tmp_path: Path) -> None:
+    folders = {hours: tmp_path / ROOT / f"{EXPORT_PREFIX}{hours}" for hours in (23, 25)}
+    for hours, folder in folders.items():
+        folder.mkdir(parents=True)
+        os.utime(folder, (NOON - hours * 3600,) * 2)
+    tidy(tmp_path, HistoryConfig(), NOW_MS)
+    assert [folder.exists() for folder in folders.values()] == [True, False]
+
+
+def test_the_mark_of_a_deleted_segment_goes_with_its_log_file(tmp_path: Path) -> None:
+    path, folder = write_alerts(tmp_path, NOON), SegmentFolder(tmp_path, "alerts")
+    folder.mark(*seal_all(tmp_path), GONE)
+    path.unlink()
+    tidy(tmp_path, HistoryConfig(), NOW_MS)
+    assert folder.segments() == []

@@ -16,7 +16,7 @@ from garrison.hosts.writing.messages import COMPONENTS
 from garrison.wire.event_line import decode_event
 from tests.hosts import lossy
 from tests.hosts.lab import HostLab, line, row_event
-from tests.hosts.played_host import PlayedHost
+from tests.hosts.played_host import PlayedHost, started_table, synchronizing
 from tests.support.reference import full_program, vectors
 
 
@@ -132,3 +132,22 @@ def test_keys_that_are_not_utf8_keep_their_bytes_and_order(lab: HostLab) -> None
     assert answers(b"ab") == []
     assert b'"end":"/\xff"' in answers(b"ba")[0][1]
     assert lab.column(1, tables.FILES, "path") == ["/\\xff", "/😀"]
+
+
+def test_rows_that_follow_an_event_in_a_first_scan_are_no_changes(lab: HostLab) -> None:
+    table = started_table("groups", [{"group_name": name} for name in "bcd"])
+    steps = synchronizing(lab, 1, table)
+    next(steps), next(steps)
+    lab.put(1, tables.GROUPS, group_name="a")
+    list(steps)
+    with lab.read() as hosts:
+        assert [row.key for row in hosts.rows(tables.GROUPS) if not row.is_initial] == ["a"]
+
+
+def test_only_a_global_check_of_the_inventory_counts_as_the_end_of_a_scan(lab: HostLab) -> None:
+    lab.send(1, PlayedHost(1, 1).check(), started_table("groups", [{"group_name": "a"}]).check(1))
+    with lab.read() as hosts:
+        assert (hosts.facts(tables.FILES, 1).scan_end, hosts.facts(tables.GROUPS, 1).scan_end) == (
+            0,
+            hosts.moment,
+        )

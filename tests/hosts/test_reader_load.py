@@ -109,3 +109,12 @@ def test_absent_damaged_and_newer_files(lab: HostLab, tmp_path: Path) -> None:
     lab.db.execute("PRAGMA user_version = 2")
     with pytest.raises(StoreError, match="it has format 2"):
         open_store(lab.path)
+
+
+def test_retention_keeps_the_keys_of_rows_that_share_a_content(lab: HostLab) -> None:
+    for pid in ("7", "8"):
+        lab.put(3, PROCESSES, pid=pid, name="nginx")
+    for step in PRUNE_STEPS:
+        lab.apply(pruned=step, kept_since=moment_of(day(3)))
+    with lab.read() as hosts:
+        assert sorted(row.key for row in hosts.rows(PROCESSES, [3])) == ["7", "8"]

@@ -393,3 +393,26 @@ def test_the_build_names_what_it_could_not_use(tmp_path: Path) -> None:
         ("rocky:", "1", "Rocky Next"),
         ("ubuntu:", "2", "zany"),
     ]
+
+
+def test_a_source_with_a_date_in_the_future_counts_with_the_date_of_its_build() -> None:
+    present, new = published(), published()
+    (source,) = present.summary.sources
+    summary = replace(present.summary, sources=(replace(source, date=day(999).date()),))
+    same_day = replace(new.summary, sources=(replace(source, date=summary.built.date()),))
+    check_successor(replace(present, summary=summary), PublishFeed(replace(new, summary=same_day)))
+    assert source_statuses(summary, day(100), 86400)[0].is_old
+
+
+def test_the_first_and_the_two_newest_feeds_stay_however_large(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(folder_store, "MAX_KEPT_BYTES", -1)
+    folder, feeds = (
+        folder_store.VulnerabilityFolder(tmp_path),
+        [replace(published(), imported=day(n)) for n in range(4)],
+    )
+    for feed in feeds:
+        folder.assemble(feed)
+    assert folder.copies() == [folder.copy_of(feeds[n]) for n in (0, 2, 3)]
+    assert folder.known_at(day(2)) == folder.copy_of(feeds[2])

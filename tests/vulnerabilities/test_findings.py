@@ -405,3 +405,33 @@ def test_a_statement_holds_only_for_its_type_vendor_and_release(
 def test_no_part_of_a_csv_cell_begins_a_formula(lab: FindingLab, name: str, cell: str) -> None:
     (finding,) = lab.ask(ListFindings, cve=A).items
     assert f"{A},{cell}," in exports.to_csv([replace(finding, package=name)]).decode()
+
+
+def test_an_alert_names_the_package_with_the_name_of_its_source(lab: FindingLab) -> None:
+    lab.alerts()
+    lab.host(5, *(deb(name, "1-2", "curl") for name in ("a-curl", "curl", "libcurl4")))
+    lab.alerts()
+    (event,) = lab.events
+    assert (event["package"]["name"], event["package"]["binaries"]) == (
+        "curl",
+        ["a-curl", "curl", "libcurl4"],
+    )
+
+
+def test_findings_after_the_first_scan_are_not_limited_like_it(
+    lab: FindingLab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lab.alerts()
+    monkeypatch.setattr(changes, "MAX_FIRST_ALERTS", 0)
+    lab.put(3, PACKAGES, day(1), **deb("tar", "1-1"))
+    assert lab.alerts() == [("003", C, "Active")]
+
+
+def test_a_step_ends_after_a_batch_of_hosts_without_alerts(
+    lab: FindingLab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lab.alerts()
+    monkeypatch.setattr(changes, "MAX_BATCH", 2)
+    for agent in (1, 2, 3):
+        lab.put(agent, PACKAGES, **deb("vim", "1"))
+    assert lab.engine.answer(EventRequest(lab.context, lab.cursor)).cursor.last_agent == 2
