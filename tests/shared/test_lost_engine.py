@@ -157,3 +157,15 @@ def test_a_file_that_only_this_disk_had_is_copied_before_the_cluster_replaces_it
         assert {path: worker.read(f"queue/replaced/{path}") for path in own} == own
 
     asyncio.run(scene())
+
+
+def test_a_group_that_vanishes_during_a_round_keeps_its_files_for_agents(tmp_path: Path) -> None:
+    async def scene() -> None:
+        _, master, _ = cluster(tmp_path)
+        master.write("etc/shared/web/file", "x")
+        async with running(master):
+            groups = master.files.group_store
+        shutil.rmtree(master.root / "etc/shared/web")
+        assert "web" in groups.read(groups.tree, lambda group: True).groups
+
+    asyncio.run(scene())
