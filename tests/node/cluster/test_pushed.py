@@ -394,3 +394,17 @@ def test_an_engine_that_lost_the_versions_takes_none_from_the_nodes(tmp_path: Pa
         assert world.levels() == [7, 9, 7]
 
     live(tmp_path, story)
+
+
+def test_an_engine_with_an_older_version_takes_no_newer_one_from_the_nodes(tmp_path: Path) -> None:
+    async def story(world: World) -> None:
+        await world["n1"].push(SEVEN)
+        older = restored_version([await world["n1"].pushed.copy()], "ann", 0.0)
+        await world["n1"].push(NINE)
+        world.hub.lose_data()
+        await (await world.hub.link("n1").bucket(BUCKET)).create("000001", encode_version(older))
+        await until(lambda: all(node.pushed.newest().number == 1 for node in world.nodes.values()))
+        assert all(node.pushed.is_lost() for node in world.nodes.values())
+        assert not await world["n1"].pushed.settle() and world.levels() == [9, 9, 9]
+
+    live(tmp_path, story)
