@@ -12,9 +12,11 @@ from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT, ARCHIVES_JSON, Da
 from garrison.config.home import Home
 from garrison.config.model import HistoryConfig
 from garrison.config.parse import parse_manager
+from garrison.history.folder_store import SegmentFolder
 from garrison.history.log_files_store import delete_old_log_files
 from garrison.history.sealer_serve import seal_due
 from garrison.outputs.serve import OutputSet
+from tests.history.written import seal_all, write_alerts
 from tests.support.clock import FakeClock, SeededEntropy
 
 TODAY = date(2026, 3, 20)
@@ -102,3 +104,25 @@ def test_an_output_names_the_files_that_it_has_not_delivered(tmp_path: Path) -> 
     assert asyncio.run(undelivered(output("all", "<start_at>beginning</start_at>"))) == {
         old.with_suffix(""): "all"
     }
+
+
+def test_the_file_of_yesterday_stays_until_it_is_compressed(tmp_path: Path) -> None:
+    config, compressed = (
+        history_of("<archive_files><max_size>1M</max_size></archive_files>"),
+        write(tmp_path, ARCHIVES_JSON, 1, 2 << 20),
+    )
+    plain = compressed.rename(compressed.with_suffix(""))
+    delete_old_log_files(tmp_path, config, {}, NOW_MS)
+    plain.rename(compressed)
+    delete_old_log_files(tmp_path, config, {}, NOW_MS)
+    assert not compressed.exists()
+
+
+def test_an_alert_file_stays_while_one_of_its_segments_is_damaged(tmp_path: Path) -> None:
+    at = NOW_MS / 1000 - 6 * 86400
+    for second in (0, 1):
+        old = write_alerts(tmp_path, at + second)
+        (segment,) = seal_all(tmp_path)
+    SegmentFolder(tmp_path, "alerts").file_of(segment).write_bytes(b"damaged")
+    config = history_of("<alert_files><max_age>1d</max_age></alert_files>")
+    assert delete_old_log_files(tmp_path, config, {}, NOW_MS) == ["the history"] and old.exists()

@@ -144,6 +144,7 @@ def spanning(first_days: float, last_days: float) -> StoredFile:
         ([(60, 60), (45, 45), (5, 5)], []),
         ([(71, 71), (45, 45), (5, 5)], [0]),
         ([(31, 31), (1, 1)], [0]),
+        ([(33, 33), (35, 10)], [0]),
     ],
 )
 def test_a_file_expires_with_its_newest_record(ages: list[tuple[float, float]], deleted: list[int]) -> None:

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from garrison.agent.states.table import decode_reply
 from garrison.analysis.event import Arrival
 from garrison.analysis.run import Analyzer
 from garrison.hosts import tables
@@ -151,3 +152,15 @@ def test_only_a_global_check_of_the_inventory_counts_as_the_end_of_a_scan(lab: H
             0,
             hosts.moment,
         )
+
+
+def test_an_event_after_the_last_row_ends_a_first_scan_that_lacks_a_row(lab: HostLab) -> None:
+    table = started_table("groups", [{"group_name": name} for name in "bcd"])
+    ((_, answer),) = lab.send(1, table.check(1)).answers
+    first, lost, last = table.serve(decode_reply(answer.removeprefix(b"#!-")))
+    lab.send(1, first, last)
+    lab.put(1, tables.GROUPS, group_name="a")
+    lab.send(1, lost)
+    with lab.read() as hosts:
+        assert hosts.running_syncs() == []
+        assert sorted(row.key for row in hosts.rows(tables.GROUPS) if row.is_initial) == ["b", "d"]

@@ -1,0 +1,27 @@
+"""`garrison hosts diff` tells missing data from equal data."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import pytest
+
+from garrison.cli.hosts import command
+from garrison.cli.main import main
+
+
+@pytest.mark.parametrize(
+    ("reasons", "printed"),
+    [
+        ([], "No differences.\n"),
+        (["no_data"], "There is no data of web-1 for: os, packages.\n"),
+        (["synchronizing"], "No differences.\nweb-1 has not sent all rows yet for: os, packages.\n"),
+    ],
+)
+def test_a_host_without_data_is_named(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], reasons: list[str], printed: str
+) -> None:
+    gaps = [{"agent_name": "web-1", "reason": reason, "kinds": ["os", "packages"]} for reason in reasons]
+    answer = {"affected_items": [], "total_affected_items": 0, "gaps": gaps}
+    monkeypatch.setattr(command, "find_target", lambda options: SimpleNamespace(call=lambda *_: answer))
+    assert (main(["hosts", "diff", "001"]), capsys.readouterr().err) == (0, printed)
