@@ -646,3 +646,20 @@ def test_the_agent_survives_any_message_of_a_manager(tmp_path: Path, seed: int) 
             assert "x" not in outside
 
     played(scene)
+
+
+def test_a_file_that_appears_under_a_pattern_during_a_stop_is_read(tmp_path: Path) -> None:
+    async def scene() -> None:
+        home = Home(tmp_path)
+        source = (
+            f"<localfile><log_format>syslog</log_format><location>{tmp_path}/*.pod</location></localfile>"
+        )
+        async with manager(ENTRY) as node:
+            home.configure(node.port, more=source)
+            async with home.running():
+                await hello(node)
+            (tmp_path / "new.pod").write_text("one\n")
+            async with home.running():
+                await until(lambda: any(event.endswith(b"new.pod:one") for event in node.messages))
+
+    played(scene)

@@ -56,6 +56,8 @@ async def play(lab: FindingLab) -> None:
             {"until": "2001-01-01"},
             {"until": "2999-02-30"},
             {"reason": " "},
+            {"package": "pkg:npm/curl"},
+            {"package": "pkg:deb/debian/curl@1-1"},
             {"reason": "\ud800"},
         ):
             assert (await node.call("POST", f"{ROOT}/decisions", body=body | wrong, status=400))[

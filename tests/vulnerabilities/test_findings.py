@@ -435,3 +435,8 @@ def test_a_step_ends_after_a_batch_of_hosts_without_alerts(
     for agent in (1, 2, 3):
         lab.put(agent, PACKAGES, **deb("vim", "1"))
     assert lab.engine.answer(EventRequest(lab.context, lab.cursor)).cursor.last_agent == 2
+
+
+def test_a_stored_decision_with_an_unusable_purl_hides_nothing(lab: FindingLab) -> None:
+    lab.decide(decision(package="pkg:npm/curl"))
+    assert found(lab, state="decided") == []

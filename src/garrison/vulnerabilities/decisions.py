@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from garrison.ground.errors import PeerError, Refused
 from garrison.ground.questions import Document, Name, convert, encode, plain, text_limit
 from garrison.vulnerabilities.feeds.model import CVE
-from garrison.vulnerabilities.verdicts.package_scope import scope_of
+from garrison.vulnerabilities.verdicts.package_scope import PackageScope, scope_of
 
 DECISIONS_FORMAT = 1
 MAX_DECISIONS = 10_000
@@ -64,15 +64,20 @@ class FindingDecision(Struct, frozen=True, kw_only=True):
         if not self.reason.strip():
             raise ValueError("a decision needs a reason")
         f"{self.reason}{self.group}{self.package}{self.version}".encode()  # refuses half of a surrogate pair
-        scope_of(self.package)
-        if self.package.startswith("pkg:") and "@" in self.package.partition("?")[0]:
-            raise ValueError("a purl must come without its version, which has a member of its own")
         if self.version and not self.package:
             raise ValueError("a version needs its package")
         if self.agent and self.group:
             raise ValueError("a decision is for an agent or for a group, not for both")
         if self.kind == "accepted" and self.until is None:
             raise ValueError("an accepted finding needs a last day (until)")
+
+    @property
+    def packages(self) -> PackageScope:
+        """The packages of the decision. An unusable purl, which 0.3.0 accepted, matches none."""
+        try:
+            return scope_of(self.package)
+        except ValueError:
+            return PackageScope(self.package)
 
     @property
     def scope(self) -> str:

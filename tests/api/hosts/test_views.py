@@ -301,3 +301,14 @@ async def test_a_damaged_store_answers_503_and_is_reported(tmp_path: Path) -> No
         damage_table(api.store, "packages_now")
         assert await api.error("/x/v1/hosts/001/items", 503) == 1006
         assert api.store.path.with_name(SUSPECT).exists()
+
+
+@played
+async def test_the_past_of_a_name_needs_the_rights_on_its_former_agent(tmp_path: Path) -> None:
+    async with host_api(tmp_path) as api:
+        enroll_again(api, "001", "077")
+        policy = {"actions": ["syscollector:read"], "resources": ["agent:id:077"], "effect": "allow"}
+        token = await api.node.user_with("narrow", policy)
+        assert await api.items(f"{HOSTS}/077/items", token=token, as_of="2025-03-02") == []
+        assert await api.items(f"{HOSTS}/077/changes", token=token) == []
+        assert await api.error(f"{HOSTS}/001/changes", 403, token) == 4000

@@ -103,3 +103,10 @@ async def test_wrong_input_is_explained_on_the_page(tmp_path: Path) -> None:
             assert "Show the present" in await text(lab, f"/hosts/001/compare?as_of={time}")
         lab.language = "zh"
         assert "不是端口号" in await text(lab, "/hosts?kind=ports&match=ssh")
+
+
+@played
+async def test_a_comparison_names_missing_data_and_claims_no_equality(tmp_path: Path) -> None:
+    async with fleet(tmp_path) as lab:
+        page = await text(lab, "/hosts/001/compare?kind=groups")
+        assert "There is no data of host-1 for: User groups." in page and "There is no difference" not in page

@@ -20,7 +20,7 @@ from garrison.api.ports import Api
 from garrison.cluster.questions.groups import AddGroup, RemoveGroup
 from garrison.config.agent_conf import ForbiddenCommands, check
 from garrison.config.xml import decode_xml
-from garrison.config.xml_json import agent_blocks
+from garrison.config.xml_json import agent_blocks, masked
 from garrison.ground.errors import ConfigError, Fault, Refused
 
 Answer = dict[str, Any]
@@ -190,7 +190,7 @@ async def file(call: Call, api: Api) -> Answer | ApiReply:
     demand_group(call, api, group, "group:read")
     content = _file(api, group, name)
     if call["raw"]:
-        return file_reply(content, "text/plain; charset=utf-8")
+        return file_reply(await shown_file(call, api, group, name, content), "text/plain; charset=utf-8")
     kind = (call["type"] or (_kind_of(name),))[0]
     text = content.decode("utf-8", "replace")
     match kind:
@@ -203,6 +203,14 @@ async def file(call: Call, api: Api) -> Answer | ApiReply:
                 [_words(line, ("filename", "name", "description")) for line in _lines(text)]
             )
     raise failure(1104, f"'{name}' is not parsed; ask with raw=true")
+
+
+async def shown_file(call: Call, api: Api, group: str, name: str, content: bytes) -> bytes:
+    """A group's file. Its configuration has masked secrets unless the caller may change it."""
+    if name not in ("agent.conf", "merged.mg") or call.rights.allows("group:update_config", _facts(group)):
+        return content
+    text = await api.thread_pool(lambda: masked(content.decode("utf-8", "surrogateescape")))
+    return text.encode("utf-8", "surrogateescape")
 
 
 def _kind_of(name: str) -> str:

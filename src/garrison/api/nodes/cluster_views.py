@@ -31,6 +31,7 @@ from garrison.cluster.questions.failover import (
     UndrainNode,
 )
 from garrison.cluster.questions.status import ListChanges, ShowClusterStatus, ShowMinutes
+from garrison.config.settings import without_secrets
 from garrison.ground.errors import Refused
 from garrison.ground.questions import TABLE, A, Question, plain
 from garrison.outputs.questions import ResendDeadLetters, SendTestAlert
@@ -139,11 +140,11 @@ async def versions(call: Call, api: Api) -> Answer:
 
 
 async def version_diff(call: Call, api: Api) -> Answer:
-    """The changes in one version. It contains no secrets, because they are never pushed."""
+    """The changes in one version. Secret options are never pushed, but arguments of commands may hold secrets."""
     demand_on_all_nodes(call, api, "cluster:read")
     number = int(call["version"])
     found = await run_command(call, api, CompareVersions, new=number)
-    return envelope.data_result({"version": number, "diff": found.text})
+    return envelope.data_result({"version": number, "diff": without_secrets(found.text)})
 
 
 drain = node_command(DrainNode)

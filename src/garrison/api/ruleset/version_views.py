@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from garrison.api.agents.group_views import check_agent_conf
+from garrison.api.agents.group_views import check_agent_conf, shown_file
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply, file_reply, result_texts
 from garrison.api.http.errors import failure
@@ -30,7 +30,10 @@ async def versions(call: Call, api: Api) -> dict[str, Any]:
 async def version(call: Call, api: Api) -> ApiReply:
     """The content of one version."""
     path = _permitted_path(call, is_change=False)
-    return file_reply(await api.cluster.version(path, call["digest"]), "application/octet-stream")
+    content, parts = await api.cluster.version(path, call["digest"]), path.split("/")
+    if kind_of(path) == "groups":
+        content = await shown_file(call, api, parts[2], parts[-1], content)
+    return file_reply(content, "application/octet-stream")
 
 
 async def restore(call: Call, api: Api) -> dict[str, Any]:

@@ -27,6 +27,7 @@ from garrison.vulnerabilities.decisions import (
     to_openvex,
 )
 from garrison.vulnerabilities.questions import ChangeDecisions, ListDecisions
+from garrison.vulnerabilities.verdicts.package_scope import scope_of
 
 MAX_IN_CALL = 80
 """Halved, a large document takes twice as long. Doubled, decisions with long texts do not fit a call to the master."""
@@ -115,6 +116,9 @@ async def _add(call: Call, api: Api) -> Document:
     _demand(call, api, ())
     try:
         decision = convert(call.body, FindingDecision)
+        scope_of(decision.package)
+    except ValueError as error:
+        raise failure(1307, f"package: {error}") from error
     except PeerError as error:
         raise failure(1307, error.reason) from error
     if not decision.holds_at(call.at):

@@ -15,7 +15,6 @@ from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities.decisions import FindingDecision
 from garrison.vulnerabilities.findings.judged import HostScan, JudgedHost, JudgedPackage, PackageFlaw
 from garrison.vulnerabilities.questions import FindingFilter
-from garrison.vulnerabilities.verdicts.package_scope import scope_of
 
 
 class DecisionBook:
@@ -33,7 +32,7 @@ class DecisionBook:
         return [
             each
             for each in self.by_cve.get(cve, ())
-            if (scope := scope_of(each.package)).name in names
+            if (scope := each.packages).name in names
             and each.version in versions
             and scope.covers(package.release, package.architecture)
         ]

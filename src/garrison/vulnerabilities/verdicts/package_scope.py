@@ -46,6 +46,8 @@ def scope_of(package: str) -> PackageScope:
     purl = PackageURL.from_string(package).to_dict()
     if purl["type"] not in ("deb", "rpm", "apk"):
         raise ValueError(f"only deb, rpm and apk packages are judged, not {purl['type']}")
+    if purl["version"]:
+        raise ValueError("a purl must come without its version, which has a member of its own")
     qualifiers, namespace = purl["qualifiers"] or {}, (purl["namespace"] or "").lower()
     distro, architecture = qualifiers.get("distro", "").lower(), qualifiers.get("arch", "")
     if namespace == "opensuse" and "tumbleweed" in distro:
