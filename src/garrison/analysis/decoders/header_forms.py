@@ -67,7 +67,7 @@ _SYSLOG = re.compile(
     + _UNIFI_MODEL
     + rb")?(?:: (?=%)|(?=CEF:\d)|(?P<program>"
     + _NAME
-    + rb")(?:\[\d++\]|\])?: ?)"
+    + rb")\]?(?:\[\d++\])?: ?)"
     # no host; files of ESXi have a level and a priority instead
     + rb"|(?:"
     + _ESXI_LEVEL

@@ -257,7 +257,7 @@
 
 <decoder name="our-cisco-firewall-line">
   <parent>cisco-firewall</parent>
-  <regex type="pcre2">^[^%]*%\S+-(?:11300[67]|113021|10903[134]|77200[346]):.*?(?:\b[Uu]ser|login for) (\S*[^\s,.])</regex>
+  <regex type="pcre2">^[^%]*%\S+-(?:11300[67]|113021|10903[134]|77200[346]):.*?(?:\b[Uu]ser|login for) ['"]?(\S*[^\s,.'"])</regex>
   <order>dstuser</order>
 </decoder>
 
