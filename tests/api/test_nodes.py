@@ -76,6 +76,10 @@ def test_one_node_of_many(tmp_path: Path) -> None:
         node.cluster.answers["logs"] = {"items": [], "total": 7}
         logs = await node.call("GET", "/cluster/node02/logs", {"LEVEL": "ERROR", "limit": "5"})
         assert logs["data"]["total_affected_items"] == 7 and node.cluster.asked[-1][2]["level"] == "error"
+        assert "hints" not in logs["data"]
+        node.cluster.answers["logs"] = {"items": [], "total": 0, "is_cut": True}
+        cut = (await node.call("GET", "/manager/logs"))["data"]
+        assert (cut["is_complete"], cut["hints"]) == (False, [log_lines.CUT_HINT])
         await node.call("GET", "/manager/logs", {"limit": "501"}, status=400)
         await node.call("GET", "/manager/logs", {"offset": str(10**30)})
         assert node.cluster.asked[-1][2]["offset"] == 10**30

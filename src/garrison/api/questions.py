@@ -90,8 +90,14 @@ class ReloadManager(Question[ItemList], frozen=True):
     """Apply changed files; return one text for each fault and each section that needs a restart."""
 
 
+class LogItems(ItemList, frozen=True):
+    """Items from the end of `ossec.log`. With `is_cut`, the file has older lines that were not read."""
+
+    is_cut: bool = False
+
+
 @row("logs", Via.API, WITHIN_S)
-class ReadLog(Question[ItemList], frozen=True):
+class ReadLog(Question[LogItems], frozen=True):
     """Return one page of the end of `ossec.log`. The members after `level` are those of `ListOptions`."""
 
     tag: str | None = None
@@ -106,7 +112,7 @@ class ReadLog(Question[ItemList], frozen=True):
 
 
 @row("logs_summary", Via.API, WITHIN_S)
-class SummarizeLog(Question[ItemList], frozen=True):
+class SummarizeLog(Question[LogItems], frozen=True):
     """Count the lines at the end of `ossec.log` by tag and level."""
 
 

@@ -27,6 +27,7 @@ from garrison.history.segments import (
     DAMAGED,
     GONE,
     KINDS,
+    MAX_MS,
     SEALED,
     WORDS,
     Kind,
@@ -40,6 +41,7 @@ from garrison.history.segments import (
 ROOT = "history"
 EXPORT_PREFIX = ".export-"
 """The beginning of the names of temporary folders."""
+_DELETED_UNTIL = "deleted-until"
 FILE_MODE, FOLDER_MODE = 0o640, 0o750
 
 
@@ -76,6 +78,19 @@ class SegmentFolder:
                     ):
                         found.append(segment)
         return list(dict.fromkeys(found))
+
+    def deleted_until_ms(self) -> int:
+        """Return the time of the newest record that the retention has deleted; 0 when none is known."""
+        try:
+            return min(int((self.notes / _DELETED_UNTIL).read_bytes()), MAX_MS)
+        except (FileNotFoundError, ValueError):
+            return 0
+
+    def note_deletion(self, last_ms: int) -> None:
+        """Record that the retention has deleted records until `last_ms`. Raises `OSError` or `StoreError`."""
+        if last_ms > self.deleted_until_ms():
+            self.notes.mkdir(FOLDER_MODE, parents=True, exist_ok=True)
+            write_atomic(self.notes / _DELETED_UNTIL, b"%d\n" % last_ms, FILE_MODE)
 
     def file_of(self, segment: Segment) -> Path:
         """Return the file of a segment in any state."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import os
 import signal
 from asyncio.subprocess import PIPE
@@ -73,6 +74,8 @@ class HistoryKeeper:
         self._clock = clock
         self._has_work = False
         self.since = dict.fromkeys(KINDS, 0.0)
+        self.deleted_until = dict.fromkeys(KINDS, 0)
+        """The time of the newest deleted record of each kind, rounded up to seconds; 0 without one."""
         self.problems: list[str] = []
 
     async def run(self, stop: Stop) -> None:
@@ -148,6 +151,9 @@ class HistoryKeeper:
         """Update the state; return the unreadable log files and the paths of lost segments."""
         surveys = own_surveys(self._logs, now_ms)
         self.since = {survey.folder.kind: survey.since_ms() / 1000 for survey in surveys}
+        self.deleted_until = {
+            survey.folder.kind: math.ceil(survey.folder.deleted_until_ms() / 1000) for survey in surveys
+        }
         self._has_work = any(survey.due(self._config.seal_after_s) or survey.merges() for survey in surveys)
         losses = [
             f"logs/history/{survey.folder.kind}/{each.path}" for survey in surveys for each in survey.lost()

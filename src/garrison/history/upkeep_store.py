@@ -117,7 +117,8 @@ def tidy(logs: Path, config: HistoryConfig, now_ms: int) -> None:
             _remove_replaced(survey)
     for survey in surveys:
         _remove_sealed_spool(survey)
-    files = [file for survey in surveys for file in _stored(survey)]
+    stored = {survey.folder: set(_stored(survey)) for survey in surveys}
+    files = sorted(file for own in stored.values() for file in own)
     deleted: dict[tuple[str, str], list[StoredFile]] = {}
     for file, option in expired(files, config, now_ms, shutil.disk_usage(logs).total).items():
         _delete(file.path, [survey.folder for survey in surveys])
@@ -136,6 +137,9 @@ def tidy(logs: Path, config: HistoryConfig, now_ms: int) -> None:
         )
     for survey in surveys:  # last, because it needs room on the disk
         survey.folder.move_notes()
+        own = set() if survey.folder.owner else stored[survey.folder]
+        gone_ms = [file.last_ms for gone in deleted.values() for file in gone if file in own]
+        survey.folder.note_deletion(max(gone_ms, default=0))
 
 
 def _delete(path: Path, folders: list[SegmentFolder]) -> None:

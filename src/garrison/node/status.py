@@ -17,7 +17,7 @@ from garrison.ground.garbage import ConnectionWaves, freeze
 from garrison.ground.log import lost_log_lines
 from garrison.pipeline.event_counts_store import REPORTED, KillLoss
 from garrison.registry.statuses.model import by_state
-from garrison.search.cluster_client import down_text
+from garrison.search.cluster_client import deletions_of, down_text
 from garrison.search.cluster_serve import SearchedNodes
 
 if TYPE_CHECKING:
@@ -62,6 +62,8 @@ class NodeStatus:
         if (kept := node.registry.kept()) != node.presence.node_info().kept_agents:
             node.presence.change(kept_agents=kept)
         node.presence.change(history_since=int(min(filter(None, node.history.since.values()), default=0)))
+        deleted = node.history.deleted_until
+        node.presence.change(alerts_deleted_until=deleted["alerts"], events_deleted_until=deleted["events"])
         self._alerts_per_s = self._alert_rate.feed(node.analysis.pipeline.alerts, node.clock.monotonic())
         self._losses.problems(self._intake().dropped, node.clock.monotonic())
         at = node.clock.now().timestamp()
@@ -74,7 +76,8 @@ class NodeStatus:
         """Return the nodes of a search."""
         absent = self._node.known_nodes.absent()
         missing = {each.name: down_text(each.name, each.history_since, each.left_at) for each in absent}
-        return SearchedNodes([each.name for each in self._node.presence.nodes()], missing)
+        live = self._node.presence.nodes()
+        return SearchedNodes([each.name for each in live], missing, deletions_of(live))
 
     def _lost_events(self) -> int:
         """Return the events that were lost with child processes since the node's start."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
 
@@ -10,6 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from garrison.fabric.dispatcher import gather_answers
+from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.errors import FabricError, Refused
 from garrison.history.segments import time_text
 from garrison.search import merge
@@ -54,6 +55,24 @@ class NodeOutcome(Struct, frozen=True):
     fault: str = ""
 
 
+class Deletion(Struct, frozen=True):
+    """The retention of a node has deleted its records of one kind until a time, in seconds since 1970."""
+
+    node: str
+    kind: str
+    until: int
+
+
+def deletions_of(nodes: Iterable[NodeInfo]) -> list[Deletion]:
+    """Return the deletions that the nodes report."""
+    return [
+        Deletion(node.name, kind, until)
+        for node in nodes
+        for kind, until in (("alerts", node.alerts_deleted_until), ("events", node.events_deleted_until))
+        if until
+    ]
+
+
 def down_text(name: str, history_since: float, left_at: float) -> str:
     """Return the sentence about a node that is down. Times are seconds since 1970, or 0 when unknown."""
     since = f" since {time_text(left_at * 1000)}" if left_at else ""
@@ -68,7 +87,12 @@ class ClusterSearch:
     """Searches the nodes `live` and `missing`, or only `node`. `outcomes` describes the last `gather`."""
 
     def __init__(
-        self, port: SearchPort, live: Sequence[str], missing: Mapping[str, str], node: str = ""
+        self,
+        port: SearchPort,
+        live: Sequence[str],
+        missing: Mapping[str, str],
+        node: str = "",
+        deletions: Iterable[Deletion] = (),
     ) -> None:
         if node and node not in live and node not in missing:
             raise Refused("Node does not exist", UNKNOWN_NODE)
@@ -76,6 +100,7 @@ class ClusterSearch:
         self._live = live
         self._asked = [name for name in live if node in ("", name)]
         self._missing = {name: text for name, text in missing.items() if node in ("", name)}
+        self._deletions = [deletion for deletion in deletions if node in ("", deletion.node)]
         self._holders: dict[str, str] = {}
         self.outcomes: dict[str, NodeOutcome] = {}
 
@@ -123,7 +148,7 @@ class ClusterSearch:
     async def hints(
         self, wanted: AlertFilter, by: Sequence[str] = (), records: Sequence[Any] = ()
     ) -> list[str]:
-        """Return a sentence for each field of the query or of `by` that no record has, and for damaged lines.
+        """Return a sentence for each field of the query or of `by` that no record has, and for lacking records.
 
         Call it after `gather` or `page`. `records` are the shown ones, whose fields need no further search.
         """
@@ -138,6 +163,12 @@ class ClusterSearch:
                 since = max(wanted.since, *(reply.reached for reply in replies))
                 period = "of this period" if since == wanted.since else f"since {time_text(since * 1000)}"
                 hints.append(field_hint(field, f"the {wanted.kind} {period}"))
+        hints += [
+            f"{deletion.node}: its history has deleted the {wanted.kind} until {time_text(deletion.until * 1000)}, "
+            "so they were not searched"
+            for deletion in self._deletions
+            if deletion.kind == wanted.kind and wanted.since <= deletion.until
+        ]
         return hints + [
             f"{node}: {outcome.damaged} lines in the files of this period are damaged and were not searched"
             for node, outcome in self.outcomes.items()

@@ -6,7 +6,7 @@ The questions hold the encoded messages of `messages`, because those are compres
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Annotated
 
@@ -16,6 +16,7 @@ from garrison.fabric.dispatcher import ask_over, handler
 from garrison.fabric.link import ClusterLink
 from garrison.ground.errors import PeerError, Refused
 from garrison.ground.questions import Question, Via, row, text_limit
+from garrison.search.cluster_client import Deletion
 from garrison.search.messages import SEARCH_S, SearchRequest, SearchResult, decode_reply, encode_request
 from garrison.search.search_serve import QUEUE_TIMEOUT_S, START_TIMEOUT_S, SearchService
 
@@ -33,6 +34,7 @@ class SearchedNodes(Struct, frozen=True):
 
     live: list[str]
     missing: Mapping[str, str]
+    deletions: Sequence[Deletion] = ()
 
 
 @row("search", Via.CALL, REPLY_WITHIN_S)

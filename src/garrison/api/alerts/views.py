@@ -17,7 +17,7 @@ from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.history.segments import Kind, time_text
 from garrison.search import export_client, merge
-from garrison.search.cluster_client import ClusterSearch, down_text
+from garrison.search.cluster_client import ClusterSearch, deletions_of, down_text
 from garrison.search.lines import alert_of
 from garrison.search.merge import MergedAlert
 from garrison.search.messages import (
@@ -45,7 +45,8 @@ def search_of(call: Call, api: Api) -> ClusterSearch:
     missing = {
         each.name: down_text(each.name, each.history_since, each.left_at) for each in api.cluster.absent()
     }
-    return ClusterSearch(api.alerts, [each.name for each in api.cluster.nodes()], missing, call["node"])
+    live = api.cluster.nodes()
+    return ClusterSearch(api.alerts, [each.name for each in live], missing, call["node"], deletions_of(live))
 
 
 async def _wanted(kind: Kind, call: Call, api: Api) -> AlertFilter:

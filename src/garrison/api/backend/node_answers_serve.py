@@ -19,6 +19,7 @@ from garrison.api.questions import (
     DigestRuleset,
     ItemList,
     ListDaemons,
+    LogItems,
     Readiness,
     ReadLog,
     ReloadManager,
@@ -98,22 +99,25 @@ class NodeAnswers:
         lines += [f"<{name}> needs a restart" for name in found.needs_restart]
         return items_answer(lines)
 
-    async def _log_items(self) -> list[dict[str, Any]]:
+    async def _log_items(self) -> tuple[list[dict[str, Any]], bool]:
         path = self._deps.home.ossec_log
         if not path.is_file():
             raise Refused("there is no log file", 1020)
-        return await asyncio.to_thread(lambda: log_lines.read_lines(_tail(path)))
+        return await asyncio.to_thread(_last_items, path)
 
     @handler
-    async def _logs(self, asked: ReadLog) -> ItemList:
+    async def _logs(self, asked: ReadLog) -> LogItems:
         options = convert(plain(asked), ListOptions)
-        found = log_lines.filtered(await self._log_items(), asked.tag, asked.level)
+        items, is_cut = await self._log_items()
+        found = log_lines.filtered(items, asked.tag, asked.level)
         page = list_page(found[::-1], options, log_lines.SHAPE, self._deps.clock.now())
-        return ItemList(page.items, page.total)
+        return LogItems(page.items, page.total, is_cut)
 
     @handler
-    async def _logs_summary(self, asked: SummarizeLog) -> ItemList:
-        return items_answer(log_lines.summary(await self._log_items()))
+    async def _logs_summary(self, asked: SummarizeLog) -> LogItems:
+        items, is_cut = await self._log_items()
+        counts = log_lines.summary(items)
+        return LogItems(counts, len(counts), is_cut)
 
     @handler
     async def _ruleset_digest(self, asked: DigestRuleset) -> str:
@@ -131,8 +135,11 @@ class NodeAnswers:
             return logtest.failure(error.code, error.message)
 
 
-def _tail(path: Path) -> str:
+def _last_items(path: Path) -> tuple[list[dict[str, Any]], bool]:
+    """Return the items at the end of a log, and whether the file has older lines."""
     with path.open("rb") as file:
         size = os.fstat(file.fileno()).st_size
         file.seek(max(0, size - log_lines.MAX_BYTES))
-        return file.read(log_lines.MAX_BYTES).decode("utf-8", "replace")
+        text = file.read(log_lines.MAX_BYTES).decode("utf-8", "replace")
+    is_cut = size > log_lines.MAX_BYTES or len(text.splitlines()) > log_lines.MAX_LINES
+    return log_lines.read_lines(text), is_cut

@@ -15,10 +15,11 @@ from typing import Any
 from garrison.api.http.listing import shape_of
 
 MAX_LINES = 2000
-"""Half of it shows less of the past; twice as many double the time of each call."""
-
 MAX_BYTES = 2 << 20
-"""Half of it shows less of a log with long lines; twice as many double the memory of a call."""
+"""The end of the log that a call reads, as in 4.x. The answer about a longer log has `CUT_HINT` in `data.hints`."""
+CUT_HINT = (
+    f"only the last {MAX_LINES} lines or {MAX_BYTES >> 20} MiB were read; logs/ossec.log has older lines"
+)
 
 MAX_LIMIT = 500
 """Lines of a page, as in 4.x. Halving it breaks programs that ask for 500; doubling it only make longer answers."""

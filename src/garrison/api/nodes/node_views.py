@@ -10,10 +10,12 @@ from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply, Failures, file_reply, result_texts
 from garrison.api.http.errors import ApiError, translated
 from garrison.api.http.routes import Call, Handler
+from garrison.api.nodes import log_lines
 from garrison.api.ports import Api
 from garrison.api.questions import (
     ConfigurationItems,
     ItemList,
+    LogItems,
     ReloadManager,
     ReplaceConfiguration,
     RestartManager,
@@ -106,7 +108,10 @@ async def _ask(api: Api, node: str, question: Question[ItemList], what: str) -> 
         return envelope.list_result([], failures, result_texts(what, "were returned"))
     if isinstance(found, ConfigurationItems) and found.raw is not None:
         return file_reply(found.raw.encode("utf-8", "surrogateescape"), "application/xml; charset=utf-8")
-    return envelope.list_result(found.items, None, result_texts(what, "were returned"), found.total)
+    result = envelope.list_result(found.items, None, result_texts(what, "were returned"), found.total)
+    if isinstance(found, LogItems) and found.is_cut:
+        result["data"] |= {"is_complete": False, "hints": [log_lines.CUT_HINT]}
+    return result
 
 
 def live_config_of(is_manager: bool) -> Handler:

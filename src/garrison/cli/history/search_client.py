@@ -138,7 +138,7 @@ async def _through_socket(
 ) -> ClusterResult:
     """Return the result that the API would give; this way works on a node without an API too."""
     nodes = ask(home, ListSearchedNodes())
-    search = ClusterSearch(_SocketPort(home), nodes.live, nodes.missing, node)
+    search = ClusterSearch(_SocketPort(home), nodes.live, nodes.missing, node, nodes.deletions)
     if options.export:
         async with aclosing(export(search, wanted, options.export, is_partial=options.partial)) as pieces:
             async for piece in pieces:

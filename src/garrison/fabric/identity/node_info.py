@@ -48,6 +48,9 @@ class NodeInfo:
     host_name: _Text = ""
     history_since: int = 0
     """The time of the oldest record in its history; 0 without one."""
+    alerts_deleted_until: Count = 0
+    events_deleted_until: Count = 0
+    """The times of the newest records that the retention of its history has deleted; 0 without one."""
     kept_agents: Count = 0
     """The number of agents that the node keeps from an engine that lost them."""
     protocol: int = 1
