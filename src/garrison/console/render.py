@@ -127,7 +127,9 @@ def _phrase(context: Context, text: str, topic: str = "problem") -> str:
 
 @pass_context
 def _described(context: Context, description: str, rule: int | str) -> str:
-    return _phrase(context, description, f"rule {rule}")
+    """Return a starter rule's description in the reader's language. Rule 20xxxx may have moved to 21xxxx or later."""
+    original_id = re.sub(r"^2[1-9](?=[0-9]{4}\Z)", "20", str(rule))
+    return _phrase(context, description, f"rule {original_id}")
 
 
 @pass_context

@@ -1,0 +1,21 @@
+"""A starter rule that gave its id to a site's rule keeps its translation."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from garrison.analysis.starter import moved_ids
+from garrison.console.render import _described
+
+CHINESE: Any = {"reader_locale": SimpleNamespace(code="zh-Hans")}
+
+
+@pytest.mark.parametrize("site_ids", [{200834}, {200834, 210834}])
+def test_a_moved_rule_is_translated_and_the_sites_rule_is_not(site_ids: set[int]) -> None:
+    moved = moved_ids({200834}, site_ids)[200834]
+    translated = _described(CHINESE, "A login failed.", 200834)
+    assert "登录" in translated and _described(CHINESE, "A login failed.", str(moved)) == translated
+    assert _described(CHINESE, "The till is open.", 200834) == "The till is open."
