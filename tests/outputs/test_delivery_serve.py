@@ -271,3 +271,32 @@ def test_a_query_selects_alerts_and_an_absent_field_gives_a_hint(
     with peer.lab(f"<start_at>beginning</start_at><query>{query}</query>") as lab:
         assert lab.deliver().hint == hint
     assert peer.numbers == numbers
+
+
+def test_an_invalid_query_of_the_former_release_keeps_its_meaning_and_is_a_problem(peer: Recorder) -> None:
+    with peer.lab("<query>id=2,full_log~uid=0 gid=0</query>") as lab:
+        status = lab.deliver(alert(1), alert(2))
+    assert peer.numbers == [2] and "read as in release 0.3.0" in status.problem
+
+
+def test_alerts_wait_behind_an_unusable_query_until_it_is_corrected(peer: Recorder) -> None:
+    with peer.lab("<query>rule.level==10</query>") as lab:
+        status = lab.deliver(alert(1, level=3), alert(2, level=10))
+    assert not peer.numbers and status.state == "failing" and "at character 11" in status.problem
+    with peer.lab("<query>rule.level=10</query>") as lab:
+        assert not lab.deliver().problem
+    assert peer.numbers == [2]
+
+
+@pytest.mark.parametrize(("query", "is_named"), [("id=1*", True), ("id='1'", True), ("id=1;id!=2", False)])
+def test_a_query_with_a_new_meaning_is_named_after_the_upgrade_only(
+    peer: Recorder, query: str, is_named: bool
+) -> None:
+    def hint() -> str:
+        with peer.lab(f"<query>{query}</query>") as lab:
+            return lab.deliver().hint
+
+    assert not hint()
+    next(peer.root.rglob("query-language")).unlink()  # the folder is now that of 0.3.0
+    assert hint() == delivery_serve.NEW_MEANING * is_named
+    assert not hint()

@@ -9,6 +9,7 @@ from garrison.config.home import Home
 from garrison.config.load import load_layers, load_manager, load_text
 from garrison.config.parse import kind_of, parse_manager
 from garrison.config.protected import protected_values, refused_commands, refused_settings
+from garrison.config.sections.reading import unrepaired
 from garrison.config.xml import XmlElement, decode_xml
 from garrison.ground.errors import ConfigError, Fault, Refused
 
@@ -46,6 +47,8 @@ def check_upload(
         parsed = parse_manager(text, path, internal, load_layers(home))
     except ConfigError as error:
         raise Refused(short_text(error.faults), 1908) from error
+    if errors := [fault for fault in unrepaired(parsed.warnings) if fault.path == path]:
+        raise Refused(short_text(errors), 1908)
     if not may_change_eps and parsed.config.global_.eps != load_manager(home).config.global_.eps:
         raise Refused(
             "upload_configuration.limits.eps in api.yaml does not allow to change <limits><eps>", 1127

@@ -40,6 +40,8 @@ class Fault:
     column: int = 0
     drops_rule: bool = False
     """True for a warning about a rule that is left out of the ruleset."""
+    needs_repair: bool = False
+    """True for an error that an earlier release accepted. It is only a warning at the start of a node."""
 
     def __str__(self) -> str:
         kind = "warning" if self.is_warning else "error"

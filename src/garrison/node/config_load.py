@@ -13,7 +13,8 @@ from garrison.cluster.questions.nodes import ReloadOutcome
 from garrison.config.home import Home
 from garrison.config.load import Loaded, load_manager
 from garrison.config.model import ManagerConfig
-from garrison.ground.errors import GarrisonError
+from garrison.config.sections.reading import unrepaired
+from garrison.ground.errors import ConfigError, GarrisonError
 from garrison.pipeline.response_serve import table_of
 
 if TYPE_CHECKING:
@@ -58,7 +59,10 @@ class ConfigReload:
     async def reload(self) -> ReloadOutcome:
         """Apply the changed files."""
         node = self._node
-        loaded = self._loaded = await asyncio.to_thread(load_manager, node.home)
+        loaded = await asyncio.to_thread(load_manager, node.home)
+        if errors := unrepaired(loaded.warnings, self._loaded.warnings):
+            raise ConfigError(errors)
+        self._loaded = loaded
         changed = self._changed(loaded.config)
         reloaded = self._use_responses(loaded.config)
         if await node.analysis.ruleset_reloader.reload(loaded.config):

@@ -13,7 +13,8 @@ from garrison.alerts.json_text import encode_json
 from garrison.analysis.patterns.osmatch import compile_match
 from garrison.config.outputs.model import OutputFilter
 from garrison.query.checks import parse_record_query
-from garrison.query.syntax import clauses
+from garrison.query.former import former_condition, has_new_meaning, is_evaluable
+from garrison.query.syntax import Condition, QueryError, clauses
 from garrison.search.hints import field_hint
 from garrison.search.lines import alert_of
 from garrison.search.match import agent_of, level_of, record_test
@@ -117,12 +118,26 @@ AlertTest = Callable[[OutgoingAlert], bool]
 
 
 class QueryTest:
-    """The test of an output's query. It notes which of the query's fields no alert has had."""
+    """The test of an output's query. It notes which of the query's fields no alert has had.
+
+    An invalid query that 0.3.0 accepted keeps its former meaning, and `problem` says so. If that cannot be evaluated,
+    `is_usable` is False: the test then accepts every alert, and the output must hold them back.
+    """
 
     def __init__(self, query: str) -> None:
-        condition = parse_record_query(query)
-        self._matches = record_test(condition)
-        self._unseen = list(dict.fromkeys(clause.field for clause in clauses(condition)))
+        self.problem, self.has_new_meaning = "", False
+        condition: Condition | None
+        try:
+            condition = parse_record_query(query)
+            self.has_new_meaning = has_new_meaning(query, condition)
+        except QueryError as error:
+            former = former_condition(query)
+            condition = former if former is not None and is_evaluable(former) else None
+            effect = "alerts wait" if condition is None else "it is read as in release 0.3.0"
+            self.problem = f"its <query> is invalid, so {effect} until you correct it ({error})"
+        self.is_usable = condition is not None
+        self._matches = record_test(condition) if condition else lambda fields: True
+        self._unseen = list(dict.fromkeys(clause.field for clause in clauses(condition))) if condition else []
         self._tested = 0
 
     def __call__(self, alert: OutgoingAlert) -> bool:

@@ -59,6 +59,9 @@ REFUSAL_SHOWN_S = 600.0
 after the repair."""
 
 
+NEW_MEANING = "its <query> selects other alerts than in release 0.3.0; check it against docs/queries.md"
+
+
 class OutputDelivery:
     """One output of a node."""
 
@@ -68,6 +71,8 @@ class OutputDelivery:
         self._connection = DestinationConnection(context, make)
         self._store = OutputStore(context)
         self._tests = filter_tests(context.config.filter)
+        self._query = next((test for test in self._tests if isinstance(test, QueryTest)), None)
+        self._upgrade_note = ""
         self._backoff = Backoff(entropy, first_s=FIRST_RETRY_S, max_s=MAX_RETRY_S)
         self._reading: tuple[AlertFileReader, OutputBacklog] | None = None
         self._saved: OutputCursor | None = None
@@ -89,6 +94,10 @@ class OutputDelivery:
         """Load the cursor, once. A new output sends the alerts that are written after this call. Raises `StoreError`."""
         if self._reading is None:
             cursor = await asyncio.to_thread(self._store.load)
+            is_upgraded = await asyncio.to_thread(self._store.note_query_language)
+            if is_upgraded and self._query is not None and self._query.has_new_meaning:
+                self._upgrade_note = NEW_MEANING
+                log.warning("Output '%s': %s", self._name, NEW_MEANING)
             self._reading = AlertFileReader(self._store.files, cursor), OutputBacklog(cursor)
             await self._save(cursor)
             await self._read(*self._reading)  # notices a file that lost its end, before it grows again
@@ -134,6 +143,8 @@ class OutputDelivery:
         await self._save(backlog.cursor)
         is_at_end = backlog.has_room(1) and not await self._read(follower, backlog)
         await self._measure(backlog)
+        if self._query is not None and not self._query.is_usable:
+            raise DestinationAway(self._query.problem)
         destination = await self._connection.destination()
         self._is_waiting = False
         if not (oldest := backlog.first(1)):
@@ -256,6 +267,10 @@ class OutputDelivery:
         lag_s = max(0.0, self._clock.now().timestamp() - since.timestamp()) if since else 0.0
         is_recent = self._clock.monotonic() - self._refused_at < REFUSAL_SHOWN_S
         problem = self._disk_fault or (self._refusal if is_recent else "")
+        hints = [self._upgrade_note]
+        if self._query is not None:
+            problem = problem or self._query.problem
+            hints.append(self._query.hint)
         state: OutputState = "waiting" if self._is_waiting else "ok"
         if self._failure:
             state, problem = "failing", self._failure
@@ -272,7 +287,7 @@ class OutputDelivery:
             lag_s=round(lag_s, 1),
             lag_bytes=self._lag_bytes if since else 0,
             problem=problem[:MAX_TEXT],
-            hint="".join(test.hint for test in self._tests if isinstance(test, QueryTest))[:MAX_TEXT],
+            hint="; ".join(filter(None, hints))[:MAX_TEXT],
         )
 
 

@@ -68,6 +68,15 @@ class OutputStore:
         today = self._context.clock.now().astimezone().date()
         return OutputCursor(date.min) if self._context.config.sends_past else self.files.end(today)
 
+    def note_query_language(self) -> bool:
+        """Record that the output runs with the present query language; return True if 0.3.0 ran it last."""
+        mark = self._path.with_name("query-language")
+        if mark.exists():
+            return False
+        make_folder(mark.parent, FOLDER_MODE)
+        write_atomic(mark, b"2\n")
+        return self._path.exists() or self._checkpoint.exists()
+
     def saved_cursor(self) -> OutputCursor | None:
         """Return the cursor with which the output would start; None if it has none that can be read."""
         return _read_cursor(self._path) or _read_cursor(self._checkpoint)

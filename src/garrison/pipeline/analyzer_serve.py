@@ -24,7 +24,7 @@ from garrison.ground.log import ProgramAdapter
 from garrison.ground.tasks import Stop, every
 from garrison.hosts.former_load import StoredStates
 from garrison.hosts.schema import store_path
-from garrison.pipeline.gaps import cut_problems, left_out_problems, response_problems
+from garrison.pipeline.gaps import cut_problems, left_out_problems, output_problems, response_problems
 from garrison.pipeline.ruleset_store import LAST_GOOD, RulesetStore
 
 log = ProgramAdapter(__name__, "wazuh-analysisd")
@@ -64,6 +64,7 @@ class RulesetReloader:
         self._ruleset_problems = (
             *left_out_problems(self.program),
             *response_problems(self.program, responses),
+            *output_problems(self.program, config.outputs),
         )
         for problem in self._ruleset_problems:
             log.warning("%s", problem)

@@ -8,8 +8,10 @@ from collections.abc import Iterable, Iterator
 from garrison.analysis import memory_table
 from garrison.analysis.memory_table import STORED, Cut
 from garrison.analysis.patterns.languages import RegexPattern
+from garrison.analysis.patterns.osmatch import compile_match
 from garrison.analysis.program import Program
 from garrison.config.model import ResponseConfig
+from garrison.config.outputs.model import OutputConfig
 from garrison.ground.log import printable
 
 CUT_SHOWN_FOR_S = 3_600.0
@@ -58,9 +60,7 @@ def left_out_problems(program: Program) -> Iterator[str]:
 
 def response_problems(program: Program, responses: Iterable[ResponseConfig]) -> Iterator[str]:
     """Yield a problem for each active response whose `<rules_id>` or `<rules_group>` selects no loaded rule."""
-    infos = [*(rule.info for rule in program.rules), *program.sigma.rules.values()]
-    ids, groups = {info.id for info in infos}, {info.groups for info in infos}
-    groups |= {f"sigma,sigma_{uuid},".encode() for uuid in program.sigma.rules}
+    ids, groups = _ids_and_groups(program)
     for response in responses:
         start = f"the active response {printable(response.name)} names no loaded rule"
         if response.rules_id and ids.isdisjoint(response.rules_id):
@@ -68,6 +68,29 @@ def response_problems(program: Program, responses: Iterable[ResponseConfig]) -> 
             yield f"{start} in <rules_id> ({named}): use ids that garrison logtest shows for your logs"
         if response.rules_group and not any(map(RegexPattern(response.rules_group.encode()).test, groups)):
             yield f"{start} in <rules_group>: use a group that garrison logtest shows for your logs"
+
+
+def output_problems(program: Program, outputs: Iterable[OutputConfig]) -> Iterator[str]:
+    """Yield a problem for each output whose `<rule_id>` or `<group>` selects no loaded rule."""
+    ids, groups = _ids_and_groups(program)
+    names = {name.strip() for listed in groups for name in listed.split(b",")}
+    for output in outputs:
+        wanted, start = output.filter, f"the output {printable(output.name)} names no loaded rule"
+        if wanted.rule_ids and ids.isdisjoint(map(int, wanted.rule_ids)):
+            named = ", ".join(sorted(wanted.rule_ids)[:10])
+            yield f"{start} in <rule_id> ({named}): use ids that garrison logtest shows for your logs"
+        has_group = not wanted.group_names or not names.isdisjoint(map(str.encode, wanted.group_names))
+        if wanted.group_pattern:
+            has_group = any(map(compile_match(wanted.group_pattern.encode()).test, names | groups))
+        if not has_group:
+            yield f"{start} in <group>: use a group that garrison logtest shows for your logs"
+
+
+def _ids_and_groups(program: Program) -> tuple[set[int], set[bytes]]:
+    """Return the ids of all rules, and their lists of groups, each as one text with commas."""
+    infos = [*(rule.info for rule in program.rules), *program.sigma.rules.values()]
+    sigma_groups = {f"sigma,sigma_{uuid},".encode() for uuid in program.sigma.rules}
+    return {info.id for info in infos}, {info.groups for info in infos} | sigma_groups
 
 
 def _sender_name(sender: bytes) -> str:

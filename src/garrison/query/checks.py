@@ -163,11 +163,20 @@ def _date_comparison(op: str, value: str, at: datetime | None) -> tuple[str, flo
 
 
 _RECORD_KINDS = {"rule.level": FieldKind.NUMBER, "timestamp": FieldKind.DATE}
+_DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 
 
 def record_check(clause: Clause) -> Check:
     """Return the check of a clause about alerts or events. Raises `QueryError`."""
-    return check_of(clause, _RECORD_KINDS.get(clause.field, FieldKind.ANY), SEARCH, None)
+    is_equality = clause.op in ("=", "!=") and clause.value != "null"
+    if is_equality and clause.field == "timestamp" and _DAY.fullmatch(clause.value):
+        raise DateError(f"a day is no moment; write timestamp>={clause.value} AND timestamp<THE_NEXT_DAY")
+    check = check_of(clause, _RECORD_KINDS.get(clause.field, FieldKind.ANY), SEARCH, None)
+    if check.op == "=" and clause.field == "related.user":  # with any domain, like the filter `user`
+        names = [re.sub(r"[\\*?]", r"\\\g<0>", name) for name in check.wanted]
+        patterns = tuple(pattern for name in names for pattern in (name, rf"*\\{name}", f"{name}@*"))
+        return Check(check.quantifier, "like", check.reading, patterns)
+    return check
 
 
 def parse_record_query(text: str) -> Condition:

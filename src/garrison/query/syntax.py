@@ -53,11 +53,15 @@ class Dialect:
     """Parentheses group clauses."""
     is_plain_text: bool = False
     """Fields have no types, letter case counts, `null` is a text, and `!=` accepts a missing value."""
+    is_lenient: bool = False
+    """Everything between an operator and the next separator is the value, also further signs and words."""
 
 
 SEARCH = Dialect(is_extended=True)
 DATABASE_LIST = Dialect()
 ARRAY_LIST = Dialect(may_nest=False, is_plain_text=True)
+FORMER_SEARCH = Dialect(is_lenient=True)
+"""The language of 0.3.0, in which the queries of an upgraded node's outputs may be written."""
 
 
 class Clause(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, tag="clause"):
@@ -124,6 +128,7 @@ _WORDS = {
 _QUOTED = re.compile(r"""'(?:[^']|'')*+'|"(?:[^"]|"")*+\"""")
 _CLAUSE_START = r"[A-Za-z_][\w.\-]*+\s*+(?:!=|[=<>~])"
 _JOINED = rf"\s(?i:and|or)(?=[\s(])[\s(]*+(?:(?i:not)[\s(]++)*{_CLAUSE_START}"
+_NO_VALUE_END = re.compile(r"(?!)")
 _STOCK_VALUE_END = re.compile(_JOINED)
 _VALUE_END = re.compile(
     rf"{_JOINED}|\s(?:AND|OR|NOT)(?=[\s(]|\Z)|\s(?:&&|\|\|)\s*\(|(?:\s|&&|\|\|){_CLAUSE_START}"
@@ -187,7 +192,8 @@ class _QueryParser:
         if self._dialect.is_extended:
             condition = self._extended_clause(field, op)
         else:
-            condition = Clause(field=field, op=op, value=self._bare_value(_STOCK_VALUE_END))
+            end = _NO_VALUE_END if self._dialect.is_lenient else _STOCK_VALUE_END
+            condition = Clause(field=field, op=op, value=self._bare_value(end))
         if self._check is not None:
             try:
                 for clause in clauses(condition):
@@ -202,7 +208,8 @@ class _QueryParser:
         self._skip_blanks()
         begin, signs = self._position, self._match(_SIGNS)
         if not self._dialect.is_extended:  # 4.x reads two signs at most
-            signs, self._position = signs[:2], min(self._position, begin + 2)
+            signs = signs[: 1 if self._dialect.is_lenient and not signs.startswith("!=") else 2]
+            self._position = begin + len(signs)
         if signs in known:
             return cast(Operator, signs)
         self._position = begin

@@ -17,6 +17,7 @@ from garrison.api.questions import (
 from garrison.config import xml_json
 from garrison.config.load import load_manager, load_text
 from garrison.config.masked import masked_configuration
+from garrison.config.sections.reading import unrepaired
 from garrison.config.shown import live_part
 from garrison.config.uploaded import check_upload, short_text
 from garrison.config.xml import decode_xml
@@ -68,7 +69,8 @@ class ConfigurationAnswers:
 
     def _faults(self) -> str:
         try:
-            load_manager(self._deps.home)
+            if errors := unrepaired(load_manager(self._deps.home).warnings):
+                return short_text(errors)
             source = self._deps.read_ruleset()
             if not is_last_good(self._deps.home, source):
                 compile_program(source, filters=False)

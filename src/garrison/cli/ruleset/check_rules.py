@@ -15,7 +15,7 @@ from garrison.cluster.control.client import find_home
 from garrison.config.load import load_manager
 from garrison.config.model import ManagerConfig
 from garrison.ground.errors import ConfigError, Fault, RuleError
-from garrison.pipeline.gaps import response_problems
+from garrison.pipeline.gaps import output_problems, response_problems
 from garrison.ruleset import FOLDER
 
 
@@ -34,7 +34,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Return 1 after an error, a rule that is left out, or a response without a rule; other warnings give 0."""
+    """Return 1 after an error, a rule that is left out, or a response or output without a rule; else 0."""
     try:
         source, config = _source(arguments)
     except (RuleError, ConfigError) as error:
@@ -53,14 +53,17 @@ def run(arguments: argparse.Namespace) -> int:
         for old, new in program.moved_ids.items():
             print(f"Your rule {old} has the id of a starter rule. That rule now has the id {new}.")
     idle = [*response_problems(program, config.responding.responses)] if config is not None else []
-    for problem in idle:
+    silent = [*output_problems(program, config.outputs)] if config is not None else []
+    for problem in idle + silent:
         print(f"error: {problem}", file=sys.stderr)
     if program.left_out:
         counts += f"; {_count(program.left_out, 'rule')} left out"
     if idle:
         counts += f"; {_count(len(idle), 'active response')} without a rule"
+    if silent:
+        counts += f"; {_count(len(silent), 'output')} without a rule"
     print(counts)
-    return int(bool(program.left_out or idle))
+    return int(bool(program.left_out or idle or silent))
 
 
 def _print_faults(faults: Sequence[Fault], source: Source, is_quiet: bool, rules: int | None = None) -> str:

@@ -1,6 +1,7 @@
 """`garrison check-config`: prints every error of a configuration with file and line.
 
-Nodes and agents use the same parser, so they accept exactly the files that this command accepts.
+Nodes and agents use the same parser, so they accept the files that this command accepts. A node also starts with
+an invalid query of an output that release 0.3.0 accepted.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from garrison.config.home import Home
 from garrison.config.load import load_agent, load_kind, load_manager, load_text
 from garrison.config.model import AgentConfig, ManagerConfig
 from garrison.config.parse import kind_of, parse_agent, parse_manager
+from garrison.config.sections.reading import unrepaired
 from garrison.config.xml import decode_xml
 from garrison.ground.errors import ConfigError, Fault
 
@@ -54,6 +56,7 @@ def run(arguments: argparse.Namespace) -> int:
             report.add(check_file(Path(name)))
     else:
         report = check_home(Home(find_home(arguments.home)))
+    report.faults = [fault for fault in report.faults if not fault.needs_repair] + unrepaired(report.faults)
     for fault in report.faults:
         print(fault, file=sys.stdout if fault.is_warning else sys.stderr)
     errors = sum(not fault.is_warning for fault in report.faults)

@@ -49,6 +49,7 @@ from garrison.cluster.settings.versions import (
 )
 from garrison.config.load import Loaded, load_candidate
 from garrison.config.model import ManagerConfig
+from garrison.config.sections.reading import unrepaired
 from garrison.fabric.dispatcher import handler
 from garrison.ground.clock import Clock
 from garrison.ground.errors import (
@@ -289,7 +290,11 @@ class ConfigCommands:
         candidate = replace(NOTHING, text=asked.text, nodes={node: asked.own})
         try:
             loaded = await asyncio.to_thread(load_candidate, self._deps.home, layers_for(candidate, node))
-            faults = loaded.refused or await asyncio.to_thread(self._ruleset_faults, loaded)
+            pushed = [
+                fault for fault in unrepaired(loaded.warnings) if fault.path != str(self._deps.home.conf)
+            ]
+            faults = loaded.refused or tuple(map(str, pushed))
+            faults = faults or await asyncio.to_thread(self._ruleset_faults, loaded)
         except ConfigError as error:
             faults = tuple(str(fault) for fault in error.faults if not fault.is_warning)
         if faults:

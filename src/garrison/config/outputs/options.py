@@ -12,6 +12,7 @@ from garrison.config.sections.reading import Section, whole
 from garrison.config.settings import is_secret
 from garrison.config.xml import XmlElement
 from garrison.query.checks import parse_record_query
+from garrison.query.former import former_condition
 from garrison.query.syntax import QueryError
 
 SCHEMAS = ("wazuh", "ecs", "ocsf")
@@ -73,7 +74,7 @@ def read_filter(
         group_names=frozenset() if group_is_pattern else frozenset(re.findall(r"[^,|\s]+", group)),
         group_pattern=group if group_is_pattern else "",
         location=section.text(location, ""),
-        query=section.text("query", "", _query_check),
+        query=_query(section),
     )
 
 
@@ -87,12 +88,15 @@ def _rule_ids(section: Section) -> frozenset[str]:
     return frozenset(found)
 
 
-def _query_check(text: str) -> str | None:
+def _query(section: Section) -> str:
+    if (element := section.last("query")) is None:
+        return ""
     try:
-        parse_record_query(text)
+        parse_record_query(element.text)
     except QueryError as error:
-        return f"a query such as data.srcip=10.0.0.7 ({error})"
-    return None
+        expected = f"a query such as data.srcip=10.0.0.7 ({error})"
+        section.wrong(element, expected, is_tolerated=former_condition(element.text) is not None)
+    return element.text
 
 
 def read_tls(section: Section, name: str = "ssl") -> TlsConfig | None:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from typing import TypeVar
 
 from garrison.config.settings import without_secrets
@@ -35,6 +36,16 @@ def whole(text: str) -> int | None:
     return int(text) if text.isascii() and text.isdigit() and len(text) <= 18 else None
 
 
+def unrepaired(warnings: Iterable[Fault], in_use: Iterable[Fault] = ()) -> list[Fault]:
+    """Return the tolerated faults among `warnings` as errors, except those that the configuration `in_use` has too."""
+    known = {(fault.found, fault.expected) for fault in in_use}
+    return [
+        replace(fault, is_warning=False)
+        for fault in warnings
+        if fault.needs_repair and (fault.found, fault.expected) not in known
+    ]
+
+
 class Faults:
     """Errors and warnings of one file, at most _MAX_FAULTS of each."""
 
@@ -52,6 +63,14 @@ class Faults:
             found, expected = "there are more messages of this kind", "correct the others first"
         self.all.append(
             Fault(path=self.path, line=line, found=found, expected=expected, is_warning=is_warning)
+        )
+
+    def tolerate(self, line: int, found: str, expected: str) -> None:
+        """Add an error that an earlier release accepted, so that an upgraded node still starts; see `unrepaired`."""
+        self.all.append(
+            Fault(
+                path=self.path, line=line, found=found, expected=expected, is_warning=True, needs_repair=True
+            )
         )
 
     def include(self, other: Faults) -> None:
@@ -193,11 +212,12 @@ class Section:
             return default
         return int(match[1]) * _BYTES[match[2].lower()]
 
-    def wrong(self, element: XmlElement, expected: str) -> None:
+    def wrong(self, element: XmlElement, expected: str, *, is_tolerated: bool = False) -> None:
         """Add an error about the value of `element`; `expected` describes valid values."""
         shown = printable(without_secrets(element.text), _SHOWN_CHARS)
         found = f"invalid value for element '{element.name}': '{shown}'"
-        self.faults.add(element.line, found, f"expected {expected}")
+        report = self.faults.tolerate if is_tolerated else self.faults.add
+        report(element.line, found, f"expected {expected}")
 
     def wrong_attribute(self, element: XmlElement, name: str, expected: str) -> None:
         """Add an error about the value of an attribute; `expected` describes valid values."""

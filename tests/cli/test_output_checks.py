@@ -1,0 +1,57 @@
+"""The checks refuse an output that can never deliver, although a node starts with it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from garrison.cli.main import main
+from garrison.config.home import Home
+from garrison.config.load import load_manager
+from garrison.ground.errors import ConfigError
+from tests.cli.setup.test_init import init_manager
+
+
+def home_with(root: Path, options: str, section: str = "output") -> Home:
+    home = Home(root / "m")
+    assert init_manager(home.root) == 0
+    head = (
+        "<type>webhook</type><hook_url>https://a/b</hook_url>"
+        if section == "output"
+        else "<server>a</server>"
+    )
+    with home.conf.open("a") as file:
+        file.write(f"<ossec_config><{section}>{head}{options}</{section}></ossec_config>")
+    return home
+
+
+def test_a_query_that_only_the_former_release_accepts_loads_but_fails_the_check(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    home = home_with(tmp_path, "<query>full_log~uid=0 gid=0</query>")
+    assert load_manager(home).config.outputs[0].filter.query == "full_log~uid=0 gid=0"
+    assert main(["check-config", "--home", str(home.root)]) == 1
+    assert "error: invalid value for element 'query'" in capsys.readouterr().err
+
+
+def test_a_query_that_no_release_accepts_does_not_load(tmp_path: Path) -> None:
+    with pytest.raises(ConfigError, match="at character"):
+        load_manager(home_with(tmp_path, "<query>rule.level 10</query>"))
+
+
+@pytest.mark.parametrize(
+    ("section", "options", "fault"),
+    [
+        ("output", "<rule_id>5712</rule_id>", "<rule_id> (5712)"),
+        ("output", "<group>ssh_d</group>", "<group>"),
+        ("syslog_output", "<group>ssh_d</group>", "<group>"),
+        ("output", "<rule_id>5712,200110</rule_id><group>pci_dss_10.2.4</group>", ""),
+        ("syslog_output", "<group>ssh_d|sshd</group>", ""),
+    ],
+)
+def test_an_output_that_names_no_loaded_rule_fails_the_check(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], section: str, options: str, fault: str
+) -> None:
+    assert main(["check-rules", str(home_with(tmp_path, options, section).root)]) == bool(fault)
+    assert (f"names no loaded rule in {fault}" in capsys.readouterr().err) is bool(fault)

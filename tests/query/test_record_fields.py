@@ -1,0 +1,30 @@
+"""Fields of alerts whose comparison differs from that of a plain text."""
+
+from __future__ import annotations
+
+import pytest
+
+from garrison.query.checks import parse_record_query
+from garrison.query.syntax import QueryError
+from garrison.search.match import record_test
+
+
+@pytest.mark.parametrize(
+    ("user", "is_found"),
+    [
+        ("Alice", True),
+        ("HOST\\alice", True),
+        ("alice@example.org", True),
+        ("malice", False),
+        ("alice\\bob", False),
+    ],
+)
+def test_a_related_user_matches_with_any_domain(user: str, is_found: bool) -> None:
+    alert = {"data": {"dstuser": user}}
+    assert record_test(parse_record_query("related.user=alice"))(alert) is is_found
+    assert record_test(parse_record_query("related.user!=alice"))(alert) is not is_found
+
+
+def test_a_timestamp_equal_to_a_day_is_refused() -> None:
+    with pytest.raises(QueryError, match="write timestamp>=2026-12-25 AND"):
+        parse_record_query("timestamp=2026-12-25")
