@@ -66,6 +66,7 @@ def test_an_alert_file_stays_while_its_segment_is_damaged(tmp_path: Path) -> Non
 
 
 def test_without_options_files_live_as_long_as_the_alerts_of_the_history(tmp_path: Path) -> None:
+    delete_old_log_files(tmp_path, HistoryConfig(), {}, NOW_MS - 500 * 86_400_000)
     files = [write(tmp_path, ARCHIVES_JSON, days_ago) for days_ago in range(0, 400, 20)]
     delete_old_log_files(tmp_path, HistoryConfig(), {}, NOW_MS + 3650 * 86_400_000)
     assert all(path.exists() for path in files[:19]), "a clock that jumps makes nothing older"
@@ -124,5 +125,26 @@ def test_an_alert_file_stays_while_one_of_its_segments_is_damaged(tmp_path: Path
         old = write_alerts(tmp_path, at + second)
         (segment,) = seal_all(tmp_path)
     SegmentFolder(tmp_path, "alerts").file_of(segment).write_bytes(b"damaged")
+    config = history_of("<alert_files><max_age>1d</max_age></alert_files>")
+    assert delete_old_log_files(tmp_path, config, {}, NOW_MS) == ["the history"] and old.exists()
+
+
+def test_files_from_before_an_upgrade_or_an_import_go_only_with_an_explicit_limit(tmp_path: Path) -> None:
+    short = "<alerts><max_age>2d</max_age></alerts>"
+    files = [write(tmp_path, stream, 9) for stream in (ALERTS_JSON, ALERTS_TEXT, ARCHIVES_JSON)]
+    assert list(seal_due(tmp_path, NOW_MS, 1)) == []
+    assert delete_old_log_files(tmp_path, history_of(short), {}, NOW_MS) == []
+    files.append(write(tmp_path, ALERTS_TEXT, 20))
+    assert delete_old_log_files(tmp_path, history_of(short), {}, NOW_MS + 5 * 86_400_000) == []
+    assert all(path.exists() for path in files)
+    explicit = history_of(f"{short}<alert_files><max_age>2d</max_age></alert_files>")
+    delete_old_log_files(tmp_path, explicit, {}, NOW_MS)
+    assert [path.exists() for path in files] == [False, False, True, False]
+
+
+def test_an_alert_file_stays_when_the_history_cannot_read_its_lines(tmp_path: Path) -> None:
+    old = write(tmp_path, ALERTS_JSON, 6)
+    old.write_bytes(gzip.compress(b"an alert in another form\n" * 3))
+    list(seal_due(tmp_path, NOW_MS, 1))
     config = history_of("<alert_files><max_age>1d</max_age></alert_files>")
     assert delete_old_log_files(tmp_path, config, {}, NOW_MS) == ["the history"] and old.exists()

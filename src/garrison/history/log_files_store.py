@@ -2,6 +2,9 @@
 
 A file of `alerts.json` stays until the history has sealed it and every output has delivered it. Files of today stay
 always, and so does yesterday until it is closed, because its signature continues the chain.
+
+Without `<alert_files>` or `<archive_files>`, only days that this node wrote under that default are deleted. The files
+from before an upgrade or an import may be the only copy, and nobody has set a limit for them.
 """
 
 from __future__ import annotations
@@ -27,7 +30,8 @@ from garrison.alerts.rotation import (
     decode_name,
 )
 from garrison.config.model import HistoryConfig, RetentionConfig
-from garrison.history.folder_store import SegmentFolder
+from garrison.ground.files import write_atomic
+from garrison.history.folder_store import SegmentFolder, make_root
 from garrison.history.retention import horizon_ms
 from garrison.history.segments import DAY_MS, by_source, current
 from garrison.history.upkeep_store import FolderSurvey
@@ -35,6 +39,8 @@ from garrison.history.upkeep_store import FolderSurvey
 log = logging.getLogger(__name__)
 
 HISTORY = "the history"
+KEPT_UNTIL = "log-files-kept-until"
+"""The file in the history's folder with the last day whose log files only an explicit limit deletes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,17 +59,22 @@ class _DailyFile:
 def delete_old_log_files(
     logs: Path, config: HistoryConfig, undelivered: Mapping[Path, str], now_ms: int
 ) -> list[str]:
-    """Delete the files beyond their limits, and return the readers for which such files wait. Raises `OSError`.
+    """Delete the files beyond their limits, and return the readers for which such files wait. Raises `OSError` or
+    `StoreError`.
 
     `undelivered` maps the plain path of an alert file to an output that has not delivered all of it.
     """
     readers: set[str] = set()
-    for option, limits, streams in (
-        ("alert_files", config.alert_files, (ALERTS_JSON, ALERTS_TEXT, FIREWALL_TEXT)),
-        ("archive_files", config.archive_files, (ARCHIVES_JSON, ARCHIVES_TEXT)),
+    alerts = _files_of(logs, ALERTS_JSON, ALERTS_TEXT, FIREWALL_TEXT)
+    archives = _files_of(logs, ARCHIVES_JSON, ARCHIVES_TEXT)
+    kept_until = _kept_until(logs, [*alerts, *archives], now_ms)
+    for option, limits, files in (
+        ("alert_files", config.alert_files, alerts),
+        ("archive_files", config.archive_files, archives),
     ):
-        files = [file for stream in streams for file in _daily_files(logs, stream)]
         due = _expired(files, limits or RetentionConfig(max_age_s=config.alerts.max_age_s), now_ms)
+        if limits is None:
+            due = [file for file in due if file.day > kept_until]
         waiting = _waiting(logs, [file for file in due if file.stream == ALERTS_JSON], undelivered, now_ms)
         readers.update(waiting.values())
         waiting_days = {file.day for file in waiting}
@@ -80,6 +91,23 @@ def delete_old_log_files(
                 option,
             )
     return sorted(readers)
+
+
+def _kept_until(logs: Path, files: Sequence[_DailyFile], now_ms: int) -> date:
+    """Return the day of the first call, which is stored. A later day of a file counts, because the clock may be wrong."""
+    path = make_root(logs) / KEPT_UNTIL
+    with suppress(FileNotFoundError, ValueError):
+        return date.fromisoformat(path.read_text().strip())
+    today = datetime.fromtimestamp(now_ms / 1000).date()
+    day = max([today, *(file.day for file in files)])
+    write_atomic(path, f"{day}\n".encode(), 0o640)
+    if any(file.day < today for file in files):
+        log.info("The log files up to %s stay until <history> has <alert_files> or <archive_files>.", day)
+    return day
+
+
+def _files_of(logs: Path, *streams: OutputStream) -> list[_DailyFile]:
+    return [file for stream in streams for file in _daily_files(logs, stream)]
 
 
 def _daily_files(logs: Path, stream: OutputStream) -> Iterator[_DailyFile]:
@@ -130,6 +158,8 @@ def _waiting(
             waiting[file] = HISTORY
         elif not all(map(survey.folder.verify, segments.get(source.source, []))):
             waiting[file] = HISTORY  # the sealer makes the damaged segment again from this file
+        elif sum(segment.damaged - segment.records for segment in segments.get(source.source, [])) > 0:
+            waiting[file] = HISTORY  # most lines have a form that the history cannot read
     return waiting
 
 
