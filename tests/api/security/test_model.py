@@ -713,3 +713,28 @@ def test_a_deleted_role_stays_deleted_whichever_copy_fills_the_engine(
                 assert not first.store.alarm() and not second.store.alarm()
 
     run(work())
+
+
+def test_a_stale_master_refuses_a_deleted_user_once_a_newer_node_is_back(tmp_path: Path) -> None:
+    async def work() -> None:
+        hub = Hub()
+        async with api_node(tmp_path / "new", hub=hub, name="new") as master:
+            tokens = [await master.user_with(name) for name in ("gone", "stays")]
+            async with api_node(tmp_path / "old", hub=hub, name="old", is_master=False) as worker:
+                assert worker.store.security() == master.store.security()
+            await master.call("DELETE", "/security/users", {"user_ids": "100"})
+        hub.lose_data()
+        async with api_node(tmp_path / "old", hub=hub, name="old") as stale:
+            await until(lambda: bool(stale.store.copy.table.positions))
+            assert stale.store.admitted_user("gone") is not None, "alone, it cannot know"
+            async with api_node(tmp_path / "new", hub=hub, name="new", is_master=False) as newer:
+                await until(lambda: stale.store.admitted_user("gone") is None)
+                for token, status in zip(tokens, (401, 200), strict=True):
+                    await stale.call("GET", "/security/users/me", token=token, status=status)
+                with pytest.raises(EngineLost, match="newer users"):
+                    await stale.store.change(lambda security: (security, None))
+                await newer.store.restore()
+                await until(lambda: stale.store.security() == newer.store.security())
+                await stale.store.change(lambda security: (security, None))
+
+    run(work())

@@ -147,7 +147,7 @@ class Accounts:
             raise failure(6001, "too many log-ins are under way", Retry_After="5")
         if len(password) > MAX_PASSWORD_CHARS:
             return None
-        user = self.store.security().user_named(name)
+        user = self.store.admitted_user(name)
         stored_hash = user.password if user is not None else passwords.UNKNOWN_USER_HASH
         self._waiting += 1
         try:
@@ -158,7 +158,7 @@ class Accounts:
         finally:
             self._waiting -= 1
         # The password may have changed during the check, so compare with the present user.
-        now = self.store.security().user_named(name)
+        now = self.store.admitted_user(name)
         return now if is_right and now is not None and now.password == stored_hash else None
 
     async def caller(self, token: str) -> Caller:
@@ -179,7 +179,7 @@ class Accounts:
 
     def _caller_of(self, claims: TokenClaims) -> Caller | None:
         security = self.store.security()
-        user = security.user_named(claims.user)
+        user = self.store.admitted_user(claims.user)
         if user is None or (claims.is_run_as and not user.allow_run_as):
             return None
         roles = claims.roles if claims.is_run_as else user.roles

@@ -2,6 +2,7 @@
 
     bucket `security`   `document`: the value of `model.Security`;  `keys`: the private key of the tokens (PEM)
                         `replaces`: digests of former keys;  `table`: the id of a restored table, see below
+                        `newer`: the value of `newer_copy.NewerCopy`
 
 The master creates missing entries, from its local copy if it has one. The key is created once. A node whose copy has
 another key therefore knows that the engine lost its data. It keeps its copy until `garrison cluster recover` restores it,
@@ -33,9 +34,18 @@ from garrison.api.http.settings_load import FOLDER
 from garrison.api.security import passwords, rights_table
 from garrison.api.security.importing import import_users
 from garrison.api.security.local_copy_store import SecurityCopy
-from garrison.api.security.model import MAX_BYTES, Security, decode_security, encode_security, first_security
+from garrison.api.security.model import (
+    MAX_BYTES,
+    Security,
+    User,
+    decode_security,
+    encode_security,
+    first_security,
+)
+from garrison.api.security.newer_copy import NewerCopy, decode_newer_copy, encode_newer_copy, newer_copy_of
 from garrison.api.security.token import KeyPair, new_key_pair
 from garrison.cluster.questions.recovery import ImportedUsers
+from garrison.cluster.recovery.stores import NEWER_USERS_KEY
 from garrison.config.home import Home
 from garrison.fabric.link import Bucket, BucketEntry, BucketWrite, CaughtUp, ClusterLink
 from garrison.fabric.table_id import (
@@ -55,6 +65,7 @@ from garrison.ground.errors import (
     FabricError,
     KeyTaken,
     PeerError,
+    Refused,
     StoreError,
     WrongRevision,
 )
@@ -81,6 +92,10 @@ engine."""
 
 
 _LOST = "the cluster engine lost the API's users, and this node keeps them: run garrison cluster recover"
+_OUTDATED = (
+    "another node has newer users of the API than the cluster engine: "
+    "run garrison cluster recover, with --accept-loss if that node is gone"
+)
 
 R = TypeVar("R")
 
@@ -117,6 +132,7 @@ class SecurityStore:
         self._lookups = RateLimit(burst=LOOKUPS_PER_S, per_s=LOOKUPS_PER_S)
         self._copy_is_stale = asyncio.Event()
         self._is_lost = False
+        self._newer: NewerCopy | None = None
         self.ready = asyncio.Event()
         """Set when this node has users and keys, from the engine or from its local copy."""
 
@@ -127,6 +143,12 @@ class SecurityStore:
         if self._current is None:
             raise failure(4021, "this node has not read the security configuration from the cluster yet")
         return self._current[0]
+
+    def admitted_user(self, name: str) -> User | None:
+        """The user of this name; None also when another node's newer copy has deleted or changed the user."""
+        security = self.security()
+        user = security.user_named(name)
+        return user if user is None or self._newer is None or self._newer.confirms(security, user) else None
 
     def keys(self) -> KeyPair:
         """The key pair of the tokens; error 6003 before this node has it."""
@@ -166,6 +188,8 @@ class SecurityStore:
                 bucket = await self._bucket()
                 if not await self._is_ours(bucket):
                     raise EngineLost(self.alarm())
+                if self._newer is not None:  # the recovery would undo the change
+                    raise EngineLost(_OUTDATED)
                 entry = await bucket.get(DOCUMENT)
                 if entry is None:
                     raise EngineAway("the security configuration has not been made yet")
@@ -260,7 +284,9 @@ class SecurityStore:
     async def _watch_table(self, stop: Stop) -> None:
         async for change in (await self._bucket()).watch(stop, begins=self._watch_from_start):
             if isinstance(change, BucketEntry):
-                if change.key in (KEYS, TABLE) and not await self._is_ours(await self._bucket()):
+                if change.key in (KEYS, TABLE, NEWER_USERS_KEY) and not await self._is_ours(
+                    await self._bucket()
+                ):
                     break
                 self._accept(change)
             elif not isinstance(change, CaughtUp):
@@ -279,18 +305,38 @@ class SecurityStore:
         if (entry := await bucket.get(KEYS)) is None:
             return True
         table = await _table_of(bucket, entry)
+        is_newer = False
         if self._keys is None:
             is_ours = True
         elif (own := _digest(self._keys.private_pem())) != _digest(entry.value):
             is_ours = own in _digests(await bucket.get(REPLACES))
         else:
             is_ours = self._current is None or table.holds_for(self.copy) or await self._is_equal(bucket)
+            is_newer = not is_ours
         if not is_ours and not self._is_lost:
             log.critical("%s", _LOST)
         self._is_lost = not is_ours
         if is_ours:
             self._table = table
+        await self._compare_copies(bucket, table, is_newer=is_newer)
         return is_ours
+
+    async def _compare_copies(self, bucket: Bucket, table: TableId, *, is_newer: bool) -> None:
+        """Read the note about a newer copy than the engine's. Write it when this node has the newest one."""
+        entry = await bucket.get(NEWER_USERS_KEY)
+        note = decode_newer_copy(entry.value) if entry is not None else None
+        if note is not None and note.table != table.id:
+            note = None
+        if is_newer and (note is None or self.copy.is_newer_than(note.copy)):
+            note = newer_copy_of(self.security(), self.copy, table.id)
+            write = BucketWrite(
+                key=NEWER_USERS_KEY, value=encode_newer_copy(note), revision=entry.revision if entry else 0
+            )
+            with suppress(Conflict, Refused):  # the next round compares again; a restricted node only reads
+                await bucket.write([write])
+        if note is not None and self._newer is None and not is_newer:
+            log.critical("%s. Until then, users that differ there cannot log in.", _OUTDATED)
+        self._newer = note
 
     async def _is_equal(self, bucket: Bucket) -> bool:
         entry = await bucket.get(DOCUMENT)

@@ -33,7 +33,7 @@ from garrison.cluster.recovery.plan import (
     restored_version,
     source_of,
 )
-from garrison.cluster.recovery.stores import AGENTS, FILES, PUSHED, STORES, USERS, DataStore
+from garrison.cluster.recovery.stores import AGENTS, FILES, NEWER_USERS_KEY, PUSHED, STORES, USERS, DataStore
 from garrison.cluster.settings.serve import PushedConfig
 from garrison.cluster.settings.versions import BUCKET, encode_version
 from garrison.fabric.dispatcher import Gathered, handler
@@ -169,6 +169,10 @@ class RecoveryCommands:
         for snapshot in recovery.snapshots:
             if snapshot.users_alarm and snapshot.node != source:
                 await self._ask(snapshot.node, GiveUpUsers())
+        if recovery.asked.accept_loss:  # the node with the newer copy may be gone for good
+            bucket = await self._deps.link.bucket(USERS.buckets[0])
+            if await bucket.get(NEWER_USERS_KEY) is not None:
+                await bucket.put(NEWER_USERS_KEY, b"{}")
 
     async def _wait(self) -> list[str]:
         """Return the nodes that have not loaded the engine's data in time. Usually it takes two seconds."""

@@ -97,7 +97,7 @@ STORES = (
     DataStore(
         name="alerts and their history",
         paths=("logs",),
-        remedy="set <copies> or <s3> in <history>",
+        remedy="set <copy_from> or <s3> in <history>",
     ),
     DataStore(
         name="certificates, scripts and installed rulesets",
@@ -145,3 +145,7 @@ def not_saved() -> list[DataStore]:
 def not_recovered() -> list[DataStore]:
     """Return the stores that matter to an operator and that are gone with the engine's data."""
     return [store for store in STORES if store.remedy and store.buckets and not store.is_recovered]
+
+
+NEWER_USERS_KEY = "newer"
+"""The entry in the bucket of `USERS` by which a node says that its copy is newer than the engine's."""
