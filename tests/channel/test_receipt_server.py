@@ -149,3 +149,19 @@ def test_a_full_journal_stops_all_agents_and_every_event_is_in_it(
             db.close()
 
     scene(play())
+
+
+@pytest.mark.parametrize("hello", [[control.encode_startup("v4.14.7")], []])
+def test_events_before_the_answer_to_a_hello_are_journaled(tmp_path: Path, hello: list[bytes]) -> None:
+    async def play() -> None:
+        async with running(Node(tmp_path, journal=journal_in(tmp_path))) as node:
+            agent = await StockAgent(WEB).connect(node.port)
+            agent.send(*hello, *[b"1:log:early"] * 5)
+            await until(lambda: len(node.events) == 5)
+            agent.send(b"1:log:later")
+            await until(lambda: len(node.events) == 6)
+            assert len(left(tmp_path)) == 6
+            await until(lambda: node.write() or not left(tmp_path))
+            agent.close()
+
+    scene(play())

@@ -241,6 +241,8 @@ class AgentAdmission:
         if not stays and not is_checked and holder is not None and holder.session.is_greeted:
             self._answer_later(peer, self._bind_after_check(peer, agent, holder), "check")
             return []
+        if stays:
+            self._host.intake.keep_early(peer)
         return peer.session.bound(
             stays, self._host.now(), self._host.at(), holder.source if holder is not None else ""
         )
@@ -296,6 +298,8 @@ class AgentAdmission:
         if refusal:
             self._host.perform(peer, session.turned_away(refusal))
         else:
+            if refusal is None:
+                self._host.intake.keep_early(peer)
             self._host.perform(peer, session.bound(refusal is None, self._host.now(), self._host.at()))
 
     def greet(self, peer: Peer, hello: AdmitAgent) -> None:

@@ -108,7 +108,7 @@ class EventIntake:
     # -- data ---------------------------------------------------------------------------------------------------
 
     def receive(self, peer: TcpPeer, data: bytes) -> None:
-        """Keeps the data of a greeted agent; `TcpPeer.process` gets it within `GATHER_FOR_S`."""
+        """Keeps the data of a bound agent; `TcpPeer.process` gets it within `GATHER_FOR_S`."""
         if not self._received:
             asyncio.get_running_loop().call_later(GATHER_FOR_S, self.process_received)
             self._received_at = self._host.at()
@@ -123,6 +123,13 @@ class EventIntake:
         self._received_bytes += len(data)
         if len(self._received) >= MAX_GATHERED or self._received_bytes >= MAX_RECEIVED_BYTES:
             self.process_received()
+
+    def keep_early(self, peer: Peer) -> None:
+        """Stores the messages that came before the connection was bound to its agent. Call this just before `bound`."""
+        if self.receipts is not None and (envelopes := peer.session.early_envelopes()):
+            self.receipts.keep(peer, envelopes, self._host.at())
+            self._check_journal()
+            self._schedule_round()
 
     def keep_datagram(self, peer: Peer, envelope: bytes, at: float) -> None:
         """Stores a datagram with an event in the journal."""
@@ -143,7 +150,7 @@ class EventIntake:
         if journal is not None and not self._is_journal_full and not journal.has_room():
             self._is_journal_full = True
             for peer in self._peers():
-                if peer.session.is_greeted:
+                if peer.session.is_bound:
                     self.read_on(peer)
             self._task_set.start(self._resume_when_journal_has_room(journal), name="journal room")
 
@@ -161,7 +168,7 @@ class EventIntake:
             await waits.end()
         self._is_journal_full = False
         for peer in sorted(self._peers(), key=lambda peer: peer.last_valid_at):  # the longest wait ends first
-            if peer.session.is_greeted:
+            if peer.session.is_bound:
                 self.read_on(peer)
         if not self._is_full:
             self._on_recovery()
@@ -234,7 +241,7 @@ class EventIntake:
     def is_unread(self, peer: Peer) -> bool:
         """True while the peer waits for this node: for room, for the journal, or for a budget."""
         return (
-            peer in self.paused or peer in self._slowed or (self._is_journal_full and peer.session.is_greeted)
+            peer in self.paused or peer in self._slowed or (self._is_journal_full and peer.session.is_bound)
         )
 
     def is_busy(self, peer: Peer) -> bool:

@@ -105,6 +105,8 @@ class PeerIntake(Protocol):
 
     def process_received(self) -> None: ...
 
+    def keep_early(self, peer: Peer) -> None: ...
+
     def keep_datagram(self, peer: Peer, envelope: bytes, at: float) -> None: ...
 
     def deliver(self, peer: Peer, events: tuple[AgentEvent, ...]) -> None: ...
@@ -247,7 +249,7 @@ class TcpPeer(asyncio.Protocol):
                 self.pause()
                 return
             self._is_in, self._early = True, b""
-        if self.session.is_greeted:
+        if self.session.is_bound:
             host.intake.receive(self, data)
         else:
             self.process(self.session.split(data), host.now(), host.at())
@@ -287,12 +289,12 @@ class TcpPeer(asyncio.Protocol):
         return rest
 
     def _finish(self) -> None:
-        """Processes the remaining data of a greeted agent at once, because its connection ends.
+        """Processes the remaining data of a bound agent at once, because its connection ends.
 
         Processing may close the connection; the rest is then dropped.
         """
         host, session = self._host, self.session
-        if self._is_finishing or not session.is_greeted:
+        if self._is_finishing or not session.is_bound:
             return
         self._is_finishing = True
         host.intake.process_received()

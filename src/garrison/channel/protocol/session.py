@@ -132,6 +132,13 @@ class ChannelSession:
         """The envelopes that wait for the next steps."""
         return self._backlog[self._first :]
 
+    def early_envelopes(self) -> list[bytes]:
+        """The envelopes that wait for `bound`, without the agent's hello."""
+        assert self._held is not None
+        envelope, opened = self._held
+        is_control = opened is not None and opened.message.startswith(control.PREFIX)
+        return self.backlog() if is_control else [envelope, *self.backlog()]
+
     @property
     def held_bytes(self) -> int:
         """Bytes of this peer in memory: an incomplete frame, and messages that wait."""
@@ -343,7 +350,7 @@ class ChannelSession:
         self.last_valid_at = now
         if self.is_bound:
             return self._read_message(agent, opened, at)
-        self._held = (b"", opened)
+        self._held = (b"!%b!%b" % (agent.id.encode(), sealed), opened)
         if verdict is not CounterVerdict.ACCEPT and self._rules.asks_on_old_counters:
             self._waiting = _Waiting.PROVEN
             return [refusals.replayed(agent, self._source), ChallengeAgent()]
