@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from garrison.cluster.journal.changes import MAX_KEPT
 from garrison.console.page import Page, PageRoute, page_route
 from garrison.console.visit import Visit
 
@@ -26,5 +27,6 @@ async def journal(visit: Visit) -> Page:
             "offset": offset,
             "limit": ROWS,
             "search": search,
+            "max_kept": MAX_KEPT,
         },
     )
