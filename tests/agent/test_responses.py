@@ -141,3 +141,8 @@ def test_any_payload_is_an_order_or_none(payload: bytes) -> None:
     decode_order(payload)
     decode_keys(payload)
     decode_table(payload.decode("latin-1"))
+
+
+def test_the_table_may_name_a_program_in_a_folder_below_its_own() -> None:
+    table = decode_table("a0 - own/block.sh - 0\nb0 - own/../block.sh - 0\nc0 - /own/block.sh - 0\n")
+    assert [entry.executable for entry in table] == ["own/block.sh"]

@@ -15,7 +15,7 @@ import uvloop
 from garrison.channel.syslog_server import MAX_OF_SOURCE, Access, SyslogServer, plain_address
 from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.ground.clock import SystemClock
-from garrison.ground.tasks import Stop
+from garrison.ground.tasks import Stop, start
 from tests.support.ports import free_port
 from tests.support.wait import until
 
@@ -279,3 +279,19 @@ def test_ipv6_senders() -> None:
     except OSError:
         pytest.skip("this machine has no IPv6 loopback address")
     played(sink, settings, script)
+
+
+def test_a_taken_default_protocol_is_a_problem_and_the_other_one_is_read() -> None:
+    async def play() -> None:
+        remote, sink, stop = config(has_default_protocols=True), Sink(), Stop()
+        server = SyslogServer(remote, InternalOptions(), sink, SystemClock())
+        with socket.create_server((NODE, remote.port)), socket.socket(type=socket.SOCK_DGRAM) as sender:
+            serving = start(server.run(stop), name="syslog")
+            await until(server.listening.is_set)
+            sender.sendto(b"<13>line", (NODE, remote.port))
+            await until(lambda: sink.lines)
+            assert f"cannot open the syslog port {remote.port}/tcp" in server.report().problems[0]
+            stop.set()
+            await serving
+
+    asyncio.run(play())

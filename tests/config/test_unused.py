@@ -113,3 +113,55 @@ def test_the_api_may_forbid_a_change_of_the_limit_of_events(tmp_path: Path) -> N
     check_upload(home.conf.read_text(), home, "node01", {}, may_change_eps=False)
     with pytest.raises(Refused, match="<limits><eps>"):
         check_upload("<ossec_config><global/></ossec_config>", home, "node01", {}, may_change_eps=False)
+
+
+@pytest.mark.parametrize(
+    ("text", "named"),
+    [
+        ("<remote><ipv6>true</ipv6></remote>", "<remote><ipv6>"),
+        ("<remote><Protocol>udp,tls</Protocol></remote>", "<remote><protocol>"),
+        ("<remote><connection_overtake_time>1h</connection_overtake_time></remote>", "<remote><connection_overtake_time>"),
+        ("<auth><agents><allow_higher_versions>1</allow_higher_versions><x/></agents></auth>", "<agents><allow_higher_versions>"),
+        ("<cluster><disabled>yes</disabled><node_name>dc:1</node_name></cluster>", "<cluster><node_name>"),
+        ("<command><name>a</name><executable>/opt/block</executable></command>", "<command><executable>"),
+        ("<active-response><repeated_offenders>1,2,3,4,5,6</repeated_offenders></active-response>", "<active-response><repeated_offenders>"),
+    ],
+)  # fmt: skip
+def test_a_value_that_stock_managers_tolerate_is_a_warning_and_is_named(text: str, named: str) -> None:
+    parsed = parse_manager(f"<ossec_config>{text}</ossec_config>")
+    assert parsed.config.not_honored == (named,)
+    assert any("is not used as written" in warning.found for warning in parsed.warnings)
+
+
+@pytest.mark.parametrize(
+    ("written", "name"), [("m1.example.org", "m1.example.org"), ("..", "_."), ("a:b", "a_b")]
+)
+def test_a_node_name_keeps_its_dots_and_is_never_a_special_path(written: str, name: str) -> None:
+    text = f"<cluster><disabled>yes</disabled><node_name>{written}</node_name></cluster>"
+    assert config_of(text).cluster.node_name == name
+
+
+@pytest.mark.parametrize(
+    ("path", "is_run"),
+    [("own/block.sh", True), ("./block.sh", True), ("own\\block.cmd", True), ("/opt/block", False)],
+)
+def test_a_response_runs_only_executables_below_its_folder(path: str, is_run: bool) -> None:
+    response = (
+        "<active-response><command>a</command><level>9</level><location>local</location></active-response>"
+    )
+    config = config_of(RESPONSE.replace(">b<", f">{path}<") + response)
+    assert [response.executable for response in config.responding.responses] == [path] * is_run
+
+
+def test_a_filter_level_above_16_is_kept_with_a_warning() -> None:
+    text = "<syslog_output><server>192.0.2.1</server><level>99</level></syslog_output>"
+    parsed = parse_manager(f"<ossec_config>{text}</ossec_config>")
+    assert parsed.config.outputs[0].filter.min_level == 99
+    assert [warning.found for warning in parsed.warnings] == ["no alert reaches the level 99 of <level>"]
+
+
+def test_syslog_without_a_protocol_takes_those_that_no_other_block_names() -> None:
+    block = "<remote><connection>syslog</connection><allowed-ips>any</allowed-ips>{}</remote>"
+    assert config_of(block.format("")).remotes[0].protocols == {"tcp", "udp"}
+    both = config_of(block.format("") + block.format("<protocol>tcp</protocol>"))
+    assert [remote.protocols for remote in both.remotes] == [{"udp"}, {"tcp"}]

@@ -25,7 +25,7 @@ from garrison.agent.responses import (
     decode_keys,
     decode_order,
     decode_table,
-    is_plain_executable,
+    is_listed_executable,
     program_input,
 )
 from garrison.ground.clock import Clock
@@ -230,7 +230,7 @@ class Responder:
 
     async def _revert(self, response: TimedResponse) -> None:
         fault = "its program has an invalid name"
-        if is_plain_executable(response.executable):
+        if is_listed_executable(response.executable):
             fault = await self._run(_program(response.executable), response.input, None)
         if fault:
             self._fail(response.name, f"it was not reverted: {fault}")

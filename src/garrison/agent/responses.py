@@ -3,8 +3,9 @@
     #!-execd {"version":1,"origin":{…},"command":"firewall-drop600","parameters":{"extra_args":[],"alert":{…}}} …
 
 The command must stand in etc/shared/ar.conf (`NAME - EXECUTABLE - TIMEOUT`), or be `!EXECUTABLE`; the
-executable is a plain name in active-response/bin. It is started without a shell and without arguments; the
-order goes to its standard input as one JSON line. `restart-wazuh0` and its like mean the agent itself.
+executable is a plain name in active-response/bin, or in ar.conf a path below it. It is started without a
+shell and without arguments; the order goes to its standard input as one JSON line.
+`restart-wazuh0` and its like mean the agent itself.
 Source: spec/agent-channel.md 6.3, 7.2; captures orders-tcp.json (active_response_program_stdin).
 """
 
@@ -34,12 +35,17 @@ def decode_table(text: str) -> list[ResponseEntry]:
     entries = []
     for line in text.splitlines():
         parts = line.strip().split(" - ")
-        if len(parts) != 3 or not is_plain_executable(parts[1]):
+        if len(parts) != 3 or not is_listed_executable(parts[1]):
             continue
         if parts[2].isascii() and parts[2].isdigit() and len(parts[2]) <= 9:
             timeout_s = int(parts[2])
             entries.append(ResponseEntry(name=parts[0], executable=parts[1], timeout_s=timeout_s))
     return entries
+
+
+def is_listed_executable(path: str) -> bool:
+    """True for a path that ar.conf may have: plain names of folders and of a file below active-response/bin."""
+    return all(map(is_plain_executable, path.removeprefix("./").split("/")))
 
 
 def is_plain_executable(name: str) -> bool:

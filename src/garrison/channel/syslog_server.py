@@ -22,6 +22,7 @@ from garrison.channel.ports import IntakeReport
 from garrison.channel.sender_budgets import SenderBudgets
 from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.ground.clock import Clock
+from garrison.ground.errors import ConfigError
 from garrison.ground.limits.budget import Budget
 from garrison.ground.log import ProgramAdapter
 from garrison.ground.tasks import Stop, TaskSet, pause
@@ -118,6 +119,7 @@ class SyslogServer:
             "syslog", options.garrison_syslog_eps, options.garrison_syslog_kb_per_s, node_budget or Budget()
         )
         self._is_ending = False
+        self._unopened: set[str] = set()
         self._config = config
         self._options = options
         self._sink = sink
@@ -152,13 +154,12 @@ class SyslogServer:
         loop = asyncio.get_running_loop()
         server: asyncio.Server | None = None
         try:
-            if "tcp" in self._config.protocols:
-                sock = open_socket(self._config, self._options, socket.SOCK_STREAM)
+            if (sock := self._open("tcp", socket.SOCK_STREAM)) is not None:
                 server = await loop.create_server(lambda: _Peer(self), sock=sock)
-            if "udp" in self._config.protocols:
-                self._datagrams = open_socket(self._config, self._options, socket.SOCK_DGRAM)
+            self._datagrams = self._open("udp", socket.SOCK_DGRAM)
+            if self._datagrams is not None:
                 loop.add_reader(self._datagrams.fileno(), self._read_datagrams)
-            words = ",".join(word.upper() for word in sorted(self._config.protocols))
+            words = ",".join(word.upper() for word in sorted(self._config.protocols - self._unopened))
             log.info("Listening on port %d/%s (syslog).", self._config.port, words)
             self.listening.set()
             while await pause(self._clock, REPORT_EVERY_S, stop):
@@ -175,6 +176,19 @@ class SyslogServer:
             for peer in list(self._peers):
                 peer.close()
             await self._task_set.end()
+
+    def _open(self, protocol: str, kind: socket.SocketKind) -> socket.socket | None:
+        """The socket of a configured protocol. One of two default protocols may belong to another program."""
+        if protocol not in self._config.protocols:
+            return None
+        try:
+            return open_socket(self._config, self._options, kind)
+        except ConfigError as error:
+            self._unopened.add(protocol)
+            if not self._config.has_default_protocols or self._unopened == self._config.protocols:
+                raise
+            log.error("Syslog is not read over %s: %s", protocol.upper(), error)
+            return None
 
     async def _read_the_rest(self) -> None:
         """Reads the data that was sent before the stop. A sender that never stops is cut off after some time."""
@@ -216,9 +230,11 @@ class SyslogServer:
             "syslog_cut": self.cut_messages,
             "syslog_connections": self._refused,
         }
-        return IntakeReport(
-            dropped, self._budgets.waits, tuple(self._budgets.problems(self._clock.monotonic()))
-        )
+        problems = self._budgets.problems(self._clock.monotonic()) + [
+            f"it cannot open the syslog port {self._config.port}/{protocol}: set <protocol> in <remote>"
+            for protocol in self._unopened
+        ]
+        return IntakeReport(dropped, self._budgets.waits, tuple(problems))
 
     def _count_losses(self) -> None:
         """Reads the kernel's count of lost datagrams."""

@@ -109,6 +109,8 @@ class RemoteConfig:
     connection: Literal["secure", "syslog"] = "secure"
     port: int = 1514
     protocols: frozenset[Protocol] = frozenset({"tcp"})
+    has_default_protocols: bool = False
+    """True for syslog without `<protocol>`. It is enough then that one of its two ports can be opened."""
     local_ip: str | None = None
     ipv6: bool = False
     queue_size: int = 131072
@@ -464,6 +466,8 @@ class ManagerConfig:
     internal: InternalOptions = InternalOptions()
     unread_sources: tuple[str, ...] = ()
     """The sources of events that the file enables and that a node does not read, such as `<office365>`."""
+    not_honored: tuple[str, ...] = ()
+    """The options that are not used as written, such as `<remote><ipv6>`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -83,7 +83,7 @@ def parse_manager(
         return sections.take(name) + [section for layer in layers for section in layer.take(name)]
 
     remote_sections = sections.take("remote")
-    remotes = tuple(manager_sections.read_remote(section) for section in remote_sections)
+    remotes = _without_taken_protocols([manager_sections.read_remote(section) for section in remote_sections])
     auth_sections = sections.take("auth")
     auth = manager_sections.read_auth(auth_sections, faults)
     for section in [section for layer in layers for section in layer.take("auth")]:
@@ -114,7 +114,24 @@ def parse_manager(
     for layer in layers:
         layer.finish()
         faults.include(layer.faults)
+    config = replace(config, not_honored=tuple(dict.fromkeys(faults.not_honored)))
     return _parsed(config, faults, sections.options)
+
+
+def _without_taken_protocols(remotes: Sequence[RemoteConfig]) -> tuple[RemoteConfig, ...]:
+    """A syslog block without `<protocol>` leaves a protocol to another block that names it for the same port."""
+
+    def free_part(remote: RemoteConfig) -> RemoteConfig:
+        taken = [
+            other.protocols
+            for other in remotes
+            if not other.has_default_protocols
+            and other.port == remote.port
+            and (other.local_ip == remote.local_ip or not (other.local_ip and remote.local_ip))
+        ]
+        return replace(remote, protocols=remote.protocols.difference(*taken) or remote.protocols)
+
+    return tuple(free_part(remote) if remote.has_default_protocols else remote for remote in remotes)
 
 
 def _closed_listeners(remotes: Sequence[RemoteConfig]) -> list[str]:

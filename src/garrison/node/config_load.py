@@ -134,6 +134,11 @@ class ConfigReload:
                 groups.append(name)
         return [f"it does not read the configured sources {group}: {remedy}" for group in groups]
 
+    def not_honored(self) -> list[str]:
+        """Return a problem that names the options that are not used as written."""
+        names = ", ".join(self.in_use.not_honored)
+        return [f"it does not use the options {names} as written: run garrison check-config"] if names else []
+
     def unknown_responses(self) -> str:
         """Return a problem when rules order responses that agents do not know, because the master has none of them."""
         node, responses = self._node, self.in_use.responding.responses

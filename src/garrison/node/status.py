@@ -158,6 +158,7 @@ class NodeStatus:
                 *intake.problems,
                 *losses,
                 *node.config_reload.unread_sources(),
+                *node.config_reload.not_honored(),
             ],
             alarms=alarms,
             refusal=self.refusal(),

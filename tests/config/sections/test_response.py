@@ -132,11 +132,12 @@ def test_faults(text: str, fault: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "name", ["../evil", "/bin/sh", "a b", "sh -c", "..", ".hidden", "a;b", "$(x)", "a/b"]
+    "name", ["../evil", "/bin/sh", "a b", "sh -c", "..", ".hidden", "a;b", "$(x)", "a/../b"]
 )
-def test_an_executable_is_a_bare_name(name: str) -> None:
+def test_an_executable_outside_of_its_folder_or_with_odd_characters_never_runs(name: str) -> None:
     lines = told("", f"<command><name>x</name><executable>{name}</executable></command>")
-    assert any("the name of a file in active-response/bin, without a folder" in line for line in lines)
+    expected = "error: invalid value" if ".." in name else "no response runs it"
+    assert any(expected in line for line in lines)
 
 
 def test_a_command_needs_a_name_that_fits_into_a_line() -> None:

@@ -69,7 +69,7 @@ def read_filter(
     """Return the filter. The sections of 4.x differ in the name of `location` and in the form of `<group>`."""
     group = section.text("group", "")
     return OutputFilter(
-        min_level=section.number("level", 0, 0, 16),
+        min_level=section.level("level", 0),
         rule_ids=_rule_ids(section),
         group_names=frozenset() if group_is_pattern else frozenset(re.findall(r"[^,|\s]+", group)),
         group_pattern=group if group_is_pattern else "",

@@ -75,11 +75,14 @@ def network_check(text: str) -> str | None:
     return None if is_network(text) else "an address, or a network such as 10.0.0.0/8"
 
 
+def is_executable(text: str) -> bool:
+    """True for a plain path below `active-response/bin`, with the separators of Unix or Windows."""
+    return all(_EXECUTABLE.fullmatch(part) for part in re.split(r"[/\\]", text.removeprefix("./")))
+
+
 def executable_check(text: str) -> str | None:
-    """Check the name of a file in `active-response/bin`, which must not lead to another folder."""
-    return (
-        None if _EXECUTABLE.fullmatch(text) else "the name of a file in active-response/bin, without a folder"
-    )
+    """Check that a path does not leave `active-response/bin`. Stock agents refuse such a path too."""
+    return "a file in active-response/bin, without '..'" if ".." in re.split(r"[/\\]", text) else None
 
 
 def file_name_check(text: str) -> str | None:

@@ -27,7 +27,7 @@ RESERVED_NODES = (OWN_NODE, "NODE_IP", "0.0.0.0", "127.0.1.1")
 EVERYWHERE = ("0.0.0.0", "::")
 
 _KEY = re.compile(r"[A-Za-z0-9_]{32}")
-_NODE_NAME = re.compile(r"[A-Za-z0-9_-]{1,128}")
+_UNSAFE_IN_NODE_NAME = re.compile(r"[^A-Za-z0-9._-]|^\.|\.(?=\.)")
 _CLUSTER_NAME = re.compile(r"[!\"#$%&'\-.0-9:<=>?A-Z\[\\\]^_a-z{|}~]{1,128}")
 
 
@@ -49,7 +49,7 @@ def read_cluster(sections: list[Section], faults: Faults) -> ClusterConfig:
         present=True,
         disabled=disabled,
         name=section.text("name", default.name, _check_cluster_name),
-        node_name=section.text("node_name", default.node_name, _check_node_name),
+        node_name=_node_name(section, default.node_name),
         node_type=_node_type(section),
         key=_key(section, disabled),
         identity=section.text("identity", default.identity, _check_identity),
@@ -221,8 +221,17 @@ def _check_cluster_name(text: str) -> str | None:
     return None if _CLUSTER_NAME.fullmatch(text) else "1 to 128 printable characters without blanks"
 
 
+def _node_name(section: Section, default: str) -> str:
+    """Stock managers allow more punctuation. It becomes `_`, because the name is a part of paths and URLs."""
+    written = section.text("node_name", default, _check_node_name)
+    name = _UNSAFE_IN_NODE_NAME.sub("_", written)
+    if name != written and (element := section.last("node_name")) is not None:
+        section.not_honored(element, f"the node's name is {name}")
+    return name
+
+
 def _check_node_name(text: str) -> str | None:
-    return None if _NODE_NAME.fullmatch(text) else "1 to 128 letters, digits, '_' or '-'"
+    return None if _CLUSTER_NAME.fullmatch(text) else "1 to 128 letters, digits, '.', '_' or '-'"
 
 
 def _check_engine_path(text: str) -> str | None:

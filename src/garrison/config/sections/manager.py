@@ -22,7 +22,7 @@ from garrison.config.model import (
     RuleTestConfig,
 )
 from garrison.config.sections import checks
-from garrison.config.sections.reading import Faults, Section
+from garrison.config.sections.reading import Faults, Section, whole
 from garrison.ground.log import printable
 
 _GLOBAL_WITHOUT_EFFECT = (
@@ -113,7 +113,7 @@ def read_alerts(sections: list[Section]) -> AlertsConfig:
     config = AlertsConfig()
     for section in sections:
         config = AlertsConfig(
-            log_alert_level=section.number("log_alert_level", config.log_alert_level, 0, 16),
+            log_alert_level=section.level("log_alert_level", config.log_alert_level),
             email_alert_level=section.number(
                 "email_alert_level", config.email_alert_level, 0, _MAX_MAIL_LEVEL
             ),
@@ -165,14 +165,10 @@ def read_rule_test(sections: list[Section]) -> RuleTestConfig:
             session_timeout_s=_session_timeout(section, config.session_timeout_s),
         )
         threads = section.text("threads", None)
-        if (
-            threads is not None
-            and threads != "auto"
-            and not (threads.isdecimal() and 1 <= int(threads) <= 128)
-        ):
+        if threads not in (None, "auto") and not 1 <= (whole(threads or "") or 0) <= _MAX_BEFORE_REFUSAL:
             element = section.last("threads")
             assert element is not None
-            section.wrong(element, "a whole number from 1 to 128, or auto")
+            section.wrong(element, f"a whole number from 1 to {_MAX_BEFORE_REFUSAL}, or auto")
         section.finish()
     return config
 
@@ -223,6 +219,12 @@ def read_labels(sections: list[Section]) -> tuple[LabelConfig, ...]:
 def read_remote(section: Section) -> RemoteConfig:
     """One `<remote>` block."""
     default = RemoteConfig()
+    options = [replace(option, name=option.name.lower()) for option in section.element.children]
+    section.element = replace(section.element, children=options)  # stock managers ignore the case only here
+    with section.tolerating("ipv6"):
+        ipv6 = section.flag("ipv6", default.ipv6)
+    with section.tolerating("connection_overtake_time"):
+        overtake_s = section.number("connection_overtake_time", default.connection_overtake_time_s, 0, 3600)
     connection = section.choice("connection", default.connection, ("secure", "syslog"))
     agents = section.sections("agents")
     config = RemoteConfig(
@@ -230,11 +232,10 @@ def read_remote(section: Section) -> RemoteConfig:
         port=section.number("port", 514 if connection == "syslog" else default.port, 1, 65535),
         protocols=_protocols(section, connection),
         local_ip=section.text("local_ip", default.local_ip, checks.address_check),
-        ipv6=section.flag("ipv6", default.ipv6),
-        queue_size=section.number("queue_size", default.queue_size, 1, 10_000_000),
-        connection_overtake_time_s=section.number(
-            "connection_overtake_time", default.connection_overtake_time_s, 0, 3600
-        ),
+        has_default_protocols=connection == "syslog" and section.last("protocol") is None,
+        ipv6=ipv6,
+        queue_size=section.number("queue_size", default.queue_size, 1, 2**31 - 1),
+        connection_overtake_time_s=overtake_s,
         allow_higher_versions=_higher_versions(agents, default.allow_higher_versions),
         proxy_protocol=section.flag("proxy_protocol", default.proxy_protocol),
         proxy_trusted=_networks(section, "proxy_trusted"),
@@ -263,14 +264,15 @@ def read_remote(section: Section) -> RemoteConfig:
 
 
 def _protocols(section: Section, connection: str) -> frozenset[Protocol]:
+    """Syslog without `<protocol>` takes both, because stock managers then use TCP, and Garrison 0.3.0 used UDP."""
     element = section.last("protocol")
     if element is None:
-        return frozenset({"udp"}) if connection == "syslog" else frozenset({"tcp"})
+        return frozenset({"tcp", "udp"}) if connection == "syslog" else frozenset({"tcp"})
     words = {word.strip().lower() for word in element.text.split(",")}
-    if not words or not words <= {"tcp", "udp"}:
-        section.wrong(element, "tcp, udp or tcp,udp")
-        return frozenset({"tcp"})
-    return cast(frozenset[Protocol], frozenset(words))
+    known = words & {"tcp", "udp"} or {"tcp"}
+    if known != words:
+        section.not_honored(element, f"expected tcp, udp or tcp,udp; {','.join(sorted(known))} is used")
+    return cast(frozenset[Protocol], frozenset(known))
 
 
 def _networks(section: Section, name: str) -> tuple[str, ...]:
@@ -288,8 +290,9 @@ def _networks(section: Section, name: str) -> tuple[str, ...]:
 def _higher_versions(sections: list[Section], default: bool) -> bool:
     allowed = default
     for section in sections:
-        allowed = section.flag("allow_higher_versions", allowed)
-        section.finish()
+        with section.tolerating("allow_higher_versions"):
+            allowed = section.flag("allow_higher_versions", allowed)
+        section.finish_leniently()
     return allowed
 
 

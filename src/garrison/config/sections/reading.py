@@ -10,7 +10,8 @@ warnings.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import TypeVar
 
@@ -20,6 +21,8 @@ from garrison.ground.errors import Fault
 from garrison.ground.log import printable
 
 T = TypeVar("T")
+
+MAX_RULE_LEVEL = 16
 
 _INTERVAL = re.compile(r"([0-9]{1,9})([smhdw]?)")
 _SECONDS = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
@@ -52,6 +55,8 @@ class Faults:
     def __init__(self, path: str) -> None:
         self.path = path
         self.all: list[Fault] = []
+        self.not_honored: list[str] = []
+        """The options whose values stock managers accept and Garrison does not follow, for the node's status."""
         self._counts = {True: 0, False: 0}
 
     def add(self, line: int, found: str, expected: str, *, is_warning: bool = False) -> None:
@@ -76,6 +81,7 @@ class Faults:
     def include(self, other: Faults) -> None:
         """Add the messages of another text."""
         self.all += other.all
+        self.not_honored += other.not_honored
 
     def warn(self, line: int, found: str, expected: str) -> None:
         """Add a warning."""
@@ -189,6 +195,14 @@ class Section:
             return default
         return number
 
+    def level(self, name: str, default: int) -> int:
+        """The lowest level of a filter. Stock files set a level above 16 to let nothing pass."""
+        level, element = self.number(name, default, 0, 2**31 - 1), self.last(name)
+        if level > MAX_RULE_LEVEL and element is not None:
+            found = f"no alert reaches the level {level} of <{name}>"
+            self.faults.warn(element.line, found, f"the highest level of a rule is {MAX_RULE_LEVEL}")
+        return level
+
     def interval(self, name: str, default: T, min_s: int = 0) -> int | T:
         """Seconds: a number with `s`, `m`, `h`, `d`, `w` or nothing behind it."""
         element = self.last(name)
@@ -218,6 +232,25 @@ class Section:
         found = f"invalid value for element '{element.name}': '{shown}'"
         report = self.faults.tolerate if is_tolerated else self.faults.add
         report(element.line, found, f"expected {expected}")
+
+    def not_honored(self, element: XmlElement, outcome: str) -> None:
+        """Add a warning about a value with which a stock manager starts; `outcome` says what happens instead."""
+        shown = printable(without_secrets(element.text), _SHOWN_CHARS)
+        self.faults.warn(
+            element.line, f"the value '{shown}' of <{element.name}> is not used as written", outcome
+        )
+        self.faults.not_honored.append(f"<{self.element.name}><{element.name}>")
+
+    @contextmanager
+    def tolerating(self, name: str) -> Iterator[None]:
+        """Turn the errors of the option `name` inside of the block into a warning, as stock managers do."""
+        faults, self.faults = self.faults, Faults(self.faults.path)
+        try:
+            yield
+        finally:
+            errors, self.faults = self.faults.errors, faults
+        if errors and (element := self.last(name)) is not None:
+            self.not_honored(element, f"{errors[0].expected}; the default is used")
 
     def wrong_attribute(self, element: XmlElement, name: str, expected: str) -> None:
         """Add an error about the value of an attribute; `expected` describes valid values."""

@@ -5,7 +5,7 @@
     <active-response> <command>firewall-drop</command> <location>local</location> <rules_id>5712</rules_id>
       <timeout>600</timeout> </active-response>
 
-Agents know this one as `firewall-drop600`. An executable is the name of a file in `active-response/bin`.
+Agents know this one as `firewall-drop600`. An executable is the path of a file below `active-response/bin`.
 Source: spec/analysis-3-outputs.md 5, 6.1.
 """
 
@@ -116,6 +116,9 @@ def _command(section: Section) -> _Command | None:
         extra_args=tuple(section.text("extra_args", "", _arguments_check).split()),
         allows_timeout=section.flag("timeout_allowed", False),
     )
+    if executable and not checks.is_executable(executable) and (element := section.last("executable")):
+        expected = "a path below active-response/bin of letters, digits, '.', '_' and '-'"
+        section.not_honored(element, f"no response runs it; expected {expected}")
     section.ignore("expect")
     for option in ("name", "executable"):
         if section.last(option) is None:
@@ -140,7 +143,10 @@ def _repeated(section: Section) -> tuple[int, ...]:
         return ()
     minutes = [whole(word.strip()) for word in element.text.split(",")]
     right = [each for each in minutes if each is not None and 0 < each <= MAX_REPEATED_MIN]
-    if len(right) != len(minutes) or len(right) > MAX_OFFENSES:
+    if len(right) == len(minutes) > MAX_OFFENSES:
+        section.not_honored(element, f"only the first {MAX_OFFENSES} numbers are used")
+        return tuple(right[:MAX_OFFENSES])
+    if len(right) != len(minutes):
         section.wrong(element, f"at most {MAX_OFFENSES} numbers of minutes, such as 30,60,120")
         return ()
     return tuple(right)
@@ -169,6 +175,8 @@ def _response(section: Section, commands: dict[str, _Command]) -> ResponseConfig
     if command is None:
         names = ", ".join(sorted(commands))
         section.wrong(name, f"one of {names}" if names else "the name of a <command>, and there is none")
+        return None
+    if not checks.is_executable(command.executable):
         return None
     if timeout_s and not command.allows_timeout:
         found = f"<timeout> has no effect, because <command> '{command.name}' does not allow one"
