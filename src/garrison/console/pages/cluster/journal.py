@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from garrison.cluster.journal.changes import MAX_KEPT
 from garrison.console.page import Page, PageRoute, page_route
 from garrison.console.visit import Visit
 
 ROWS = 50
+MAX_KEPT = 1_000
+"""The changes that the cluster keeps; the page names this number."""
 
 
 def routes() -> list[PageRoute]:
