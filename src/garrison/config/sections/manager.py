@@ -221,9 +221,9 @@ def read_remote(section: Section) -> RemoteConfig:
     default = RemoteConfig()
     options = [replace(option, name=option.name.lower()) for option in section.element.children]
     section.element = replace(section.element, children=options)  # stock managers ignore the case only here
-    with section.tolerating("ipv6"):
+    with section.falling_back("ipv6"):
         ipv6 = section.flag("ipv6", default.ipv6)
-    with section.tolerating("connection_overtake_time"):
+    with section.falling_back("connection_overtake_time"):
         overtake_s = section.number("connection_overtake_time", default.connection_overtake_time_s, 0, 3600)
     connection = section.choice("connection", default.connection, ("secure", "syslog"))
     agents = section.sections("agents")
@@ -290,7 +290,7 @@ def _networks(section: Section, name: str) -> tuple[str, ...]:
 def _higher_versions(sections: list[Section], default: bool) -> bool:
     allowed = default
     for section in sections:
-        with section.tolerating("allow_higher_versions"):
+        with section.falling_back("allow_higher_versions"):
             allowed = section.flag("allow_higher_versions", allowed)
         section.finish_leniently()
     return allowed

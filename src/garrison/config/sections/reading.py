@@ -242,7 +242,7 @@ class Section:
         self.faults.not_honored.append(f"<{self.element.name}><{element.name}>")
 
     @contextmanager
-    def tolerating(self, name: str) -> Iterator[None]:
+    def falling_back(self, name: str) -> Iterator[None]:
         """Turn the errors of the option `name` inside of the block into a warning, as stock managers do."""
         faults, self.faults = self.faults, Faults(self.faults.path)
         try:
