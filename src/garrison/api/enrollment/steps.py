@@ -24,7 +24,7 @@ _OWN_INSTALL = {
     "deb": ("sudo apt-get update", "sudo apt-get install -y ./garrison-common_*.deb ./garrison-agent_*.deb"),
     "rpm": (
         "sudo dnf install -y python3.12",
-        "sudo python3.12 -m venv /usr/lib/garrison",
+        "sudo python3.12 -P -m venv /usr/lib/garrison",
         "sudo /usr/lib/garrison/bin/pip install ./garrison-*.whl",
         "sudo ln -sf /usr/lib/garrison/bin/garrison /usr/bin/garrison",
         f"sudo useradd --system --user-group --home-dir {OWN_HOME} --shell /usr/sbin/nologin garrison-agent",
