@@ -20,7 +20,7 @@ from garrison.agent.responses import (
     is_plain_executable,
     program_input,
 )
-from garrison.config.sections.checks import executable_check
+from garrison.config.sections.checks import is_executable
 from tests.support.reference import vectors
 
 TABLE = """restart-ossec0 - restart-ossec.sh - 0
@@ -125,13 +125,13 @@ def test_keys() -> None:
         assert decode_keys(other) is None
 
 
-@pytest.mark.parametrize("check", [is_plain_executable, lambda name: executable_check(name) is None])
-def test_an_executable_is_a_plain_name(check: Callable[[str], bool]) -> None:
+@pytest.mark.parametrize(("check", "separators"), [(is_plain_executable, ""), (is_executable, "/\\")])
+def test_an_executable_is_a_plain_name(check: Callable[[str], bool], separators: str) -> None:
     """Each character is tried before, inside and after a name, for the manager's check and the agent's."""
     letters = set(string.ascii_letters + string.digits + "_")
     for char in map(chr, range(0x250)):
         assert check(f"{char}sh") is (char in letters), char
-        assert check(f"s{char}h") is (char in letters | {".", "-"}), char
+        assert check(f"s{char}h") is (char in letters | {".", "-", *separators}), char
         assert check(f"sh{char}") is (char in letters | {".", "-"}), char
     assert not check("") and not check("..") and not check("a..b") and not check("a" * 101)
 
