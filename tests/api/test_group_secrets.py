@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
+from tests.api.lab import furnish
 from tests.support.api.node import api_node
 from tests.support.played import played
 
@@ -21,3 +23,17 @@ async def test_the_raw_file_is_masked_for_a_user_who_may_only_read(tmp_path: Pat
         for token, shown in ((node.token, TEXT), (reader, TEXT.replace(b"PLANTED", b"*****"))):
             reply = await node.raw("GET", path, "raw=true", headers={"authorization": f"Bearer {token}"})
             assert reply.body == shown
+
+
+@played
+async def test_the_running_configuration_of_an_agent_is_masked_for_a_reader(tmp_path: Path) -> None:
+    source = {"command": "curl https://a.example/PLANTED", "labels": [{"key": "env", "value": "test"}]}
+    text = json.dumps({"localfile": [source], "wmodules": [{"aws-s3": {"secret_key": "PLANTED", "port": 1}}]})
+    async with api_node(tmp_path) as node:
+        furnish(node)
+        node.cluster.answers["request_agent"] = {"answer": f"ok {text}"}
+        policy = {"actions": ["agent:read"], "resources": ["agent:id:*"], "effect": "allow"}
+        reader = await node.user_with("reader", policy)
+        for token, shown in ((node.token, text), (reader, text.replace("PLANTED", "*****"))):
+            reply = await node.call("GET", "/agents/001/config/logcollector/localfile", token=token)
+            assert reply["data"] == json.loads(shown)

@@ -45,3 +45,9 @@ def test_an_error_about_a_url_does_not_show_its_password() -> None:
             "<ossec_config><feeds><url>https://me:PLANTED@mirror.example</url></feeds></ossec_config>", "a"
         )
     assert "PLANTED" not in str(raised.value)
+
+
+@pytest.mark.parametrize("url", ["feeds.example/PLANTED", "https://feeds.example/my feed?t=PLANTED"])
+def test_a_url_without_a_scheme_or_with_a_blank_is_masked_whole(url: str) -> None:
+    text = "<ossec_config><feeds><url>{}</url></feeds></ossec_config>"
+    assert masked_configuration(text.format(url)) == text.format("*****")

@@ -53,13 +53,14 @@ _SECRET_NAME = re.compile(
 )
 _IN_WORD = r'(?:(?!-->)[^\s"<])'
 _URL = re.compile(rf"://({_IN_WORD}+)")
+_WHOLE_URL = re.compile(rf"\s*[\w+.-]{{1,40}}://{_IN_WORD}*\s*")
 _SECRET_WORD = "(?:password|passwd|secret|token|api.?key|credentials?)"
 _SECRET_ARGUMENT = re.compile(
     rf"((?:\b(?:Bearer|Basic) |-(?:u|-user) (?=\S{{1,200}}:)|{_SECRET_WORD}(?:=|: ?)|-{_SECRET_WORD} )[\"']?){_IN_WORD}+",
     re.IGNORECASE,
 )
-_NO_SECRETS = frozenset({"use_password", "ssl_manager_key"})
-"""A flag and a path, which are no secrets in spite of their names."""
+_NO_SECRETS = frozenset({"use_password", "ssl_manager_key", "audit_key"})
+"""A flag, a path and a tag of audit rules, which are no secrets in spite of their names."""
 
 
 class Setting(NamedTuple):
@@ -95,7 +96,23 @@ def _masked_url(url: re.Match[str]) -> str:
 
 def shown_value(name: str, text: str) -> str:
     """The value of an option or attribute for users who may not change it."""
-    return MASK if text.strip() and is_secret(name) else without_secrets(text)
+    is_odd_url = name.endswith("url") and not _WHOLE_URL.fullmatch(
+        text
+    )  # its host cannot be told from the rest
+    return MASK if text.strip() and (is_odd_url or is_secret(name)) else without_secrets(text)
+
+
+def shown_json(value: object, name: str = "") -> object:
+    """A configuration that an agent reports as JSON, for users who may not change it. `name` is the member of `value`."""
+    if isinstance(value, dict):
+        is_label = name == "labels"  # its `key` is the label's name
+        return {
+            member: shown_json(part, "" if is_label and member == "key" else member)
+            for member, part in value.items()
+        }
+    if isinstance(value, list):
+        return [shown_json(part, name) for part in value]
+    return shown_value(name, value) if isinstance(value, str) else value
 
 
 def is_shown(path: str) -> bool:

@@ -31,6 +31,7 @@ from garrison.cluster.questions.agents import (
     ScanAgents,
     ShowAgentTraffic,
 )
+from garrison.config.settings import shown_json
 from garrison.ground.batches import batched
 from garrison.ground.errors import FabricError, Refused
 from garrison.query.checks import version_of
@@ -185,7 +186,7 @@ def demand_pair(component: str, configuration: str) -> None:
 
 
 async def live_config(call: Call, api: Api) -> Answer:
-    """The running configuration, as the agent reports it."""
+    """The running configuration, as the agent reports it. Only users who may change all groups see its secrets."""
     component, configuration = call["component"], call["configuration"]
     row = required_row(call, api, "agent:read", call["agent_id"])
     demand_pair(component, configuration)
@@ -197,7 +198,13 @@ async def live_config(call: Call, api: Api) -> Answer:
     if component not in _MODULES:
         raise failure(1117, f"an agent has no {component}")
     answer = await _asked(api, call, row.agent.id, _MODULES[component], f"getconfig {configuration}")
-    return envelope.data_result(_object_of(answer))
+    reported = _object_of(answer)
+    if call.rights.allows_all("group:update_config", "group:id"):
+        return envelope.data_result(reported)
+    try:
+        return envelope.data_result(await api.thread_pool(lambda: shown_json(reported)))
+    except RecursionError as error:
+        raise failure(1118, "the agent's answer is nested too deeply") from error
 
 
 async def _answer(api: Api, call: Call, identity: str, target: str, question: str) -> str:
