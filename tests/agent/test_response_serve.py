@@ -303,3 +303,18 @@ def test_responses_work_with_a_damaged_file(tmp_path: Path) -> None:
         assert rig.commands == ["add", "continue", "delete"] and "are not reverted" in rig.texts()
 
     play(scene)
+
+
+def test_a_block_that_failed_is_tried_again_and_reverted_once(tmp_path: Path) -> None:
+    async def work() -> None:
+        rig = Rig(tmp_path)
+        rig.program("block", PROGRAM.format(said=rig.said) + "exit 1\n")
+        rig.order("block15")
+        await until(lambda: rig.refused)
+        rig.program("block", PROGRAM.format(said=rig.said))
+        rig.order("block15")
+        await until(lambda: len(rig.commands) == 4)
+        await rig.responder.end()
+        assert rig.commands == ["add", "continue", "add", "continue", "delete"]
+
+    asyncio.run(work())

@@ -195,6 +195,8 @@ class Responder:
 
         try:
             if fault := await self._run(program, program_input(order, "add", program), decide):
+                if stored:
+                    self._store.note_failure(stored)
                 self._fail(entry.name, fault)
         finally:
             self._unfinished.discard(stored)

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 MAX_TIMED_RESPONSES = 200_000
 """Responses that wait for their timeout. Further orders with a timeout are refused, and the manager is told."""
 
+_FAILED = "failed:"
 _BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 _SCHEMA = """
 PRAGMA locking_mode = EXCLUSIVE;
@@ -62,10 +63,15 @@ class ResponseStore:
 
     def add(self, name: str, keys: Sequence[str], due: float, executable: str, line: bytes) -> int:
         """Store a response with the `line` that reverts it, and return its id."""
+        self._delete("name = ? AND keys = ?", name, _FAILED + json.dumps(keys))
         values = name, json.dumps(keys), self._boot, due, executable, line
         self._run("INSERT INTO responses VALUES (NULL, ?, ?, ?, ?, ?, ?)", *values)
         self._count += 1
         return int(self._run("SELECT last_insert_rowid()")[0][0])
+
+    def note_failure(self, response_id: int) -> None:
+        """Let the next equal order replace a response whose program failed. Without one, it is still reverted."""
+        self._run("UPDATE responses SET keys = ? || keys WHERE id = ? AND keys != '[]'", _FAILED, response_id)
 
     def earliest(self, skipped: Collection[int]) -> TimedResponse | None:
         """Return the response that is due first, apart from those with the `skipped` ids."""
@@ -78,8 +84,12 @@ class ResponseStore:
 
     def remove(self, response: TimedResponse) -> None:
         """Forget a response that was reverted."""
-        self._run("DELETE FROM responses WHERE id = ?", response.id)
-        self._count -= 1
+        self._delete("id = ?", response.id)
+
+    def _delete(self, condition: str, *values: object) -> None:
+        self._run(f"DELETE FROM responses WHERE {condition}", *values)
+        deleted = self._run("SELECT changes()")[0][0]
+        self._count -= deleted
 
     def close(self) -> None:
         """Close the file."""

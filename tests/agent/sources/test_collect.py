@@ -781,3 +781,20 @@ def test_the_output_of_a_command_waits_for_room_and_its_cut_is_reported() -> Non
         assert len(rig.sent) > 10 and ["is cut at" in line.text for line in rig.told] == [True]
 
     asyncio.run(scene())
+
+
+def test_lines_that_copytruncate_moved_during_a_stop_arrive(tmp_path: Path) -> None:
+    log, config = tmp_path / "app.log", plain(tmp_path / "*.log")
+    append(log, "old")
+
+    def rotate() -> None:
+        for second, line in enumerate(["one", "two"], 1):
+            append(log, line)
+            (copy := tmp_path / f"app.log.{3 - second}").write_bytes(log.read_bytes())
+            os.utime(copy, (second, second))
+            os.truncate(log, 0)
+        append(log, "three")
+
+    again = restarted(Rig(config), config, rotate)
+    assert again.lines == ["one", "two", "three"]
+    assert "lost" not in again.texts()

@@ -149,7 +149,9 @@ class FollowedFile:
         for one in saved:
             if (one.device, one.inode) in self._owners:
                 continue
-            if (descriptor := self._find(one)) is not None:
+            if (descriptor := self._find(one)) is None:
+                descriptor = self._find_copy(one)
+            if descriptor is not None:
                 self._append(Generation(descriptor, one.offset, self._format(), one.target), now)
             else:
                 self._losses.report(
@@ -219,6 +221,20 @@ class FollowedFile:
                 return descriptor
             os.close(descriptor)
         return None
+
+    def _find_copy(self, saved: Position) -> int | None:
+        """Open the copy that a rotation made before it truncated the file; None unless exactly one file fits."""
+        copies = []
+        for place in self._places(saved.target) if saved.head_bytes else ():
+            for entry in _entries(place.parent):
+                if is_rotated_name(entry.name, place.name) and (rotated := read_head(entry.path)):
+                    status, head = rotated
+                    is_free = (status.st_dev, status.st_ino) not in self._owners
+                    if is_free and is_continued_by(
+                        saved, device=saved.device, inode=saved.inode, size=status.st_size, head=head
+                    ):
+                        copies.append(Path(entry.path))
+        return _open_regular(copies[0]) if len(copies) == 1 else None
 
     def _skip_large_backlog(self) -> None:
         """Skip the beginning of files that grew by more than `max-size` while the agent did not run."""
