@@ -12,7 +12,13 @@ from garrison.fabric.dispatcher import handler
 from garrison.ground.errors import Refused, StoreError
 from garrison.ground.questions import Acknowledged, encode
 from garrison.shared.manifest import MAX_FILE_BYTES
-from garrison.vulnerabilities.decisions import MAX_DECISIONS, DecisionFile, FindingDecision, stamped
+from garrison.vulnerabilities.decisions import (
+    MAX_DECISIONS,
+    DecisionFile,
+    FindingDecision,
+    stamped,
+    superseded,
+)
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
 from garrison.vulnerabilities.feed_policy import check_successor
 from garrison.vulnerabilities.findings.messages import FeedCheckRequest
@@ -113,6 +119,7 @@ class VulnerabilityCommands:
             known = {each.id: each for each in self._folder.decisions()}
             added = [stamped(each, change.asked_by, self._deps.clock.now()) for each in change.add]
             removed = [known.pop(change.remove)] if change.remove in known else []
+            removed += [known.pop(old.id) for old in superseded(known.values(), added)]
             known |= {each.id: each for each in added}
             file = DecisionFile(decisions=tuple(known.values()))
             if len(known) > MAX_DECISIONS or len(encode(file)) > MAX_FILE_BYTES // 2:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import date, datetime
 from typing import Annotated, Literal
 from urllib.parse import quote, unquote
@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from garrison.ground.errors import PeerError, Refused
 from garrison.ground.questions import Document, Name, convert, encode, plain, text_limit
 from garrison.vulnerabilities.feeds.model import CVE
-from garrison.vulnerabilities.verdicts.package_scope import PackageScope, scope_of
+from garrison.vulnerabilities.verdicts.package_scope import PackageScope, distro_of, scope_of
 
 DECISIONS_FORMAT = 1
 MAX_DECISIONS = 10_000
@@ -44,7 +44,7 @@ class FindingDecision(Struct, frozen=True, kw_only=True):
     """A decision about one CVE. Empty `agent`, `group`, `package` and `version` mean all.
 
     `package` is a binary or a source package: its name, or its purl without a version (see `package_scope`).
-    `until` is the last valid day in UTC. The master sets the last three.
+    `until` is the last valid day in UTC. The master sets the last four; `is_scoped` is False if that was 0.3.0.
     """
 
     cve: CveId
@@ -59,6 +59,7 @@ class FindingDecision(Struct, frozen=True, kw_only=True):
     id: Name = ""
     who: Name = ""
     at: Annotated[datetime, Meta(tz=True)] | None = None
+    is_scoped: bool = False
 
     def __post_init__(self) -> None:
         if not self.reason.strip():
@@ -78,6 +79,12 @@ class FindingDecision(Struct, frozen=True, kw_only=True):
             return scope_of(self.package)
         except ValueError:
             return PackageScope(self.package)
+
+    @property
+    def may_be_too_broad(self) -> bool:
+        """True if 0.3.0 may have imported it from a statement about one system, of whose purl it kept only the name."""
+        is_plain = bool(self.package) and not self.package.startswith("pkg:")
+        return is_plain and not self.is_scoped and (self.kind, self.scope) == ("not_affected", "fleet")
 
     @property
     def scope(self) -> str:
@@ -106,7 +113,32 @@ class DecisionFile(Struct, frozen=True):
 def stamped(decision: FindingDecision, who: str, at: datetime) -> FindingDecision:
     """Return the decision with author, time and id. Decisions about the same subject have the same id."""
     subject = encode([decision.cve, decision.scope, decision.package, decision.version])
-    return replace(decision, id=hashlib.sha256(subject).hexdigest()[:16], who=who, at=at)
+    return replace(decision, id=hashlib.sha256(subject).hexdigest()[:16], who=who, at=at, is_scoped=True)
+
+
+def superseded(known: Iterable[FindingDecision], added: Iterable[FindingDecision]) -> list[FindingDecision]:
+    """Return the decisions that 0.3.0 imported from the same statements as the `added` ones, without their purl."""
+    statements = {
+        (new.cve, new.packages.name, new.version, new.reason)
+        for new in added
+        if new.scope == "fleet" and new.package.startswith("pkg:")
+    }
+    return [
+        old
+        for old in known
+        if old.may_be_too_broad and (old.cve, old.package, old.version, old.reason) in statements
+    ]
+
+
+def breadth_problem(decisions: Iterable[FindingDecision], at: datetime) -> str:
+    """Return a text for the status about valid decisions that may be too broad; empty without any."""
+    broad = [decision for decision in decisions if decision.may_be_too_broad and decision.holds_at(at)]
+    if not broad:
+        return ""
+    return (
+        f"{len(broad)} decisions of version 0.3.0 hide findings on all systems, such as {broad[0].id} about"
+        f" {broad[0].cve}: import their OpenVEX documents again, or make each decision again to confirm it"
+    )
 
 
 def _notes(decision: FindingDecision) -> str:
@@ -229,10 +261,18 @@ def _package(text: str, *, is_own: bool) -> Document:
     purl = PackageURL.from_string(text).to_dict()
     qualifiers = purl["qualifiers"] or {}
     epoch = qualifiers.get("epoch", "0")
-    version = (f"{epoch}:" if epoch != "0" else "") + purl["version"] if purl["version"] else ""
+    version = purl["version"] or ""
+    if version and epoch != "0" and ":" not in version:
+        version = f"{epoch}:{version}"
     if purl["type"] == "generic":
         return {"package": purl["name"], "version": version}
-    kept = {name: qualifiers[name] for name in ("arch", "distro") if name in qualifiers}
+    if "rpmmod" in qualifiers and not version:  # hosts do not report their module streams
+        return {}
+    kept = {
+        name: value
+        for name, value in (("arch", qualifiers.get("arch")), ("distro", distro_of(qualifiers)))
+        if value
+    }
     package = PackageURL(purl["type"], purl["namespace"], purl["name"], qualifiers=kept).to_string()
     try:
         scope_of(package)

@@ -7,13 +7,14 @@ import logging
 from typing import Any
 
 from garrison.fabric.dispatcher import handler
-from garrison.ground.errors import EngineAway, GarrisonError
+from garrison.ground.errors import EngineAway, GarrisonError, StoreError
 from garrison.ground.log import printable
 from garrison.ground.questions import TABLE, A, answer_type
 from garrison.ground.tasks import Stop, first_of, pause
 from garrison.vulnerabilities import questions, reports
 from garrison.vulnerabilities.alerts_serve import FindingAlerts
 from garrison.vulnerabilities.commands import VulnerabilityCommands
+from garrison.vulnerabilities.decisions import breadth_problem
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
 from garrison.vulnerabilities.feed_policy import source_statuses
 from garrison.vulnerabilities.feeds.model import FeedError
@@ -103,12 +104,19 @@ class VulnerabilityService:
         return source_statuses(feed.summary, deps.clock.now(), deps.config.max_age_s) if feed else ()
 
     def problems(self) -> list[str]:
-        """Return texts for the node's status. Only the master reports old sources, because all nodes have the same."""
+        """Return texts for the node's status. Only the master reports sources and decisions, which all nodes share."""
         old = ", ".join(f"{each.name} ({each.date})" for each in self._sources() if each.is_old)
         alarm = (
             f"the vulnerability feed has old data of {old}: build and import a new one with garrison feeds"
         )
-        return [*self._faults.values(), *([alarm] if old and self._deps.is_master() else [])]
+        shared = [alarm if old else "", self._decision_problem()] if self._deps.is_master() else []
+        return [*self._faults.values(), *filter(None, shared)]
+
+    def _decision_problem(self) -> str:
+        try:
+            return breadth_problem(self._deps.folder.decisions(), self._deps.clock.now())
+        except StoreError as error:
+            return f"the decisions about findings cannot be read: {printable(str(error), 300)}"
 
     def dropped(self) -> dict[str, int]:
         """Return the number of alerts that were not raised since the start."""

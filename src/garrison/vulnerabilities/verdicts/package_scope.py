@@ -8,6 +8,7 @@ Source: github.com/package-url/purl-spec. It leaves the form of `distro` open, s
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from functools import lru_cache
 from typing import NamedTuple
 
@@ -15,6 +16,7 @@ from garrison.vulnerabilities.feeds.model import CODENAMES, format_of
 from garrison.vulnerabilities.verdicts.subject import release_of
 
 _VENDORS = {"alma": "almalinux", "rockylinux": "rocky", "rocky-linux": "rocky", "opensuse": "opensuse-leap"}
+_RHEL_REPOSITORY = re.compile(r"rhel-[0-9]+")
 
 
 class PackageScope(NamedTuple):
@@ -49,14 +51,29 @@ def scope_of(package: str) -> PackageScope:
     if purl["version"]:
         raise ValueError("a purl must come without its version, which has a member of its own")
     qualifiers, namespace = purl["qualifiers"] or {}, (purl["namespace"] or "").lower()
-    distro, architecture = qualifiers.get("distro", "").lower(), qualifiers.get("arch", "")
+    distro, architecture = distro_of(qualifiers).lower(), qualifiers.get("arch", "")
     if namespace == "opensuse" and "tumbleweed" in distro:
         namespace, distro = "opensuse-tumbleweed", ""
     vendor = release_of(_VENDORS.get(namespace, namespace), "").partition(":")[0]
     release = _release(vendor, distro) if distro else ""
     return PackageScope(
-        purl["name"], purl["type"], vendor, release, "" if architecture in ("src", "source") else architecture
+        purl["name"],
+        purl["type"],
+        vendor,
+        release,
+        "" if architecture in ("src", "source", "any") else architecture,
     )
+
+
+def distro_of(qualifiers: Mapping[str, str]) -> str:
+    """Return the release that the qualifiers of a purl name, or an empty text. Publishers use several names for it."""
+    if repository := _RHEL_REPOSITORY.match(qualifiers.get("repository_id", "")):
+        qualifiers = {"os_version": repository[0], **qualifiers}
+    distro = qualifiers.get("distro", "")
+    if not distro or not re.search("[0-9]", distro):  # `distro` may hold only the vendor
+        names = ("distro_version", "os_version", "distro", "os_distro", "distro_name")
+        return next((qualifiers[name] for name in names if qualifiers.get(name)), "")
+    return distro
 
 
 def _release(vendor: str, distro: str) -> str:
