@@ -191,3 +191,23 @@ def test_a_rehearsal_shares_the_decoders_of_both_rulesets() -> None:
     old, new = compile_pair(site_source(OWN_ROOT, decoder), site_source(OWN_ROOT + added, decoder))
     assert old.decoders is new.decoders
     assert (ids(old, GUESS, KUBELET), ids(new, GUESS, KUBELET)) == ([200104, 202034], [100021, 202034])
+
+
+@pytest.mark.parametrize(
+    ("members", "levels"),
+    [
+        ({"severity": "High", "kev": "2026-01-05"}, (10, 12)),
+        ({"severity": "Low", "kev": "2026-01-05"}, (5, 12)),
+        ({"severity": "Critical", "kev": "2026-01-05"}, (13, None)),
+        ({"severity": "High", "kev": "2026-01-05", "status": "Solved"}, (3, None)),
+        ({"severity": "High"}, (10, None)),
+    ],
+)
+def test_a_finding_in_kev_keeps_its_stock_verdict_and_gets_a_second_one(
+    members: dict[str, str], levels: tuple[int, int | None]
+) -> None:
+    finding = {"cve": "CVE-2026-0001", "status": "Active", "package": {"name": "libgpg-error0"}} | members
+    event = Arrival("1", b"vulnerability-detector", json.dumps({"vulnerability": finding}).encode(), AT)
+    verdict = Analyzer(both(), host_name=b"m").analyze(event)
+    assert verdict.rule.id in range(23502, 23507)
+    assert (verdict.level, verdict.exploited and verdict.exploited.level) == levels

@@ -48,10 +48,10 @@ class RecordBatch:
     def add(self, verdict: Verdict, event_id: bytes) -> bytes | None:
         """Add the records of one verdict; return the line for alerts.json if there is an alert."""
         event = verdict.event
-        if self._firewall is not None and event.category == "firewall" and not verdict.is_sigma:
+        if self._firewall is not None and event.category == "firewall" and not verdict.is_further:
             if line := firewall_text(event, self._stamp(event.at)):
                 self._firewall.append(line)
-        if self._is_archiving and is_archived(event) and not verdict.is_sigma:
+        if self._is_archiving and is_archived(event) and not verdict.is_further:
             if self._archives_json is not None:
                 self._archives_json.append(self._lines.archive(verdict, _alert_id(verdict, self._offset)))
             if self._archives_text is not None:

@@ -276,6 +276,10 @@ class Verdict:
     is_mailed: bool = False
     sigma: Verdict | None = None
     """The verdict of the Sigma rules on the same event, which is a separate alert; None if none matched."""
+    exploited: Verdict | None = None
+    """The starter ruleset's verdict on a finding in KEV, which is a separate alert beside a milder one of the site."""
+    is_added: bool = False
+    """True for the verdict in `exploited`."""
 
     def __init__(
         self,
@@ -301,11 +305,13 @@ class Verdict:
         self.is_alert = is_alert
         self.is_mailed = is_mailed
         self.sigma = sigma
+        self.exploited = None
+        self.is_added = False
 
     @property
-    def is_sigma(self) -> bool:
-        """True for the second verdict of an event. Archives skip it, because they already have the event."""
-        return self.rule is not None and bool(self.rule.matches)
+    def is_further(self) -> bool:
+        """True for a further verdict of an event. Archives skip it, because they already have the event."""
+        return self.is_added or (self.rule is not None and bool(self.rule.matches))
 
     @property
     def level(self) -> int:

@@ -43,6 +43,8 @@ DROPPED_FIELDS: Final = b"dropped_fields"
 """This field is added to events that have more fields than the decoders keep."""
 
 _SIGNS: Final = (b"+", b"-")
+_FINDINGS: Final = b"vulnerability-detector"
+_IN_KEV: Final = b'"kev":'
 
 MAX_PLACE_BYTES: Final = 254
 """Bound of the location and host name of a forwarded alert, as the protocol has it; longer ones are cut."""
@@ -149,7 +151,12 @@ class Analyzer:
         self._accumulate(decoded)
         fallback, node = self.program.fallback, decoded.node
         if fallback is not None and (fallback.is_apart or (node is not None and not node.is_starter)):
-            return self._walk(fallback.first_roots, decoded) or self._fallback_verdict(fallback, decoded)
+            verdict = self._walk(fallback.first_roots, decoded)
+            if verdict is None:
+                return self._fallback_verdict(fallback, decoded)
+            if fallback.is_apart and verdict.is_recorded and event.location.endswith(_FINDINGS):
+                verdict.exploited = self._exploited_verdict(fallback, decoded, verdict.level)
+            return verdict
         return self._walk(self.program.roots, decoded) or Verdict(event=event)
 
     def _accumulate(self, decoded: Decoded) -> None:
@@ -182,6 +189,15 @@ class Analyzer:
         verdict = self._walk(fallback.roots, own) or Verdict(event=own.event)
         is_taken = verdict.level > 0 or first.node is None or own.node is first.node
         return verdict if is_taken else Verdict(event=first.event)
+
+    def _exploited_verdict(self, fallback: Fallback, first: Decoded, level: int) -> Verdict | None:
+        """Return the starter ruleset's verdict on a finding in KEV, which stock rules ignore, if it exceeds `level`."""
+        own = self._decode(first.arrival, self._fallback_decoding) if _IN_KEV in first.event.log else None
+        verdict = None if own is None else self._walk(fallback.roots, own)
+        if verdict is None or verdict.level <= level:
+            return None
+        verdict.is_added = True
+        return verdict
 
     def _forwarded_verdict(self, event: Event, walk: RuleWalk) -> Verdict:
         """Return the verdict of the rule that a forwarded alert names, without testing it.

@@ -211,20 +211,24 @@ class EventPipeline:
         verdicts: list[tuple[Verdict, bytes]] = []
         for arrival, verdict in events:
             verdicts.append((verdict, arrival.id))
+            if verdict.exploited is not None:
+                verdicts.append((verdict.exploited, arrival.id))
             if verdict.sigma is not None:
                 verdicts.append((verdict.sigma, arrival.id))
         failed_before = self._outputs.failed
         lines = self._outputs.write(verdicts)
         self.failed += self._outputs.failed - failed_before
         self.alerts += len(lines) - lines.count(None)
-        earlier = None
+        first = None
         for (verdict, _), line in zip(verdicts, lines, strict=True):
+            is_further = verdict.is_further
+            if not is_further:
+                first = verdict
             try:
                 if self._orders is not None and verdict.is_recorded:
-                    self._orders.consider(verdict, line, earlier)
+                    self._orders.consider(verdict, line, first if is_further else None)
                 if line is not None and self.heard_by is not None:
                     self.heard_by(verdict.level, line)
             except Exception:  # as in `_each`
                 self.failed += 1
                 log.exception("An alert could not be passed to its responses or listeners.")
-            earlier = None if verdict.sigma is None else verdict
