@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import random
+from itertools import pairwise
 
 import pytest
 
-from garrison.analysis import memory_table
 from garrison.analysis.event import Arrival
 from garrison.analysis.memory_table import NEVER, THROTTLES, WINDOWS, MemoryTable
 from garrison.analysis.run import Analyzer
@@ -52,16 +52,63 @@ def test_expired_entries_of_others_go_before_anything_is_cut() -> None:
         fill(table, b"%03d" % sender, 1, expires_at=AT + 1)
     for number in range(2):
         table.put((TOPIC, number), 1, b"999", 45_000, AT + 60, NEVER)
-    assert (len(table), table.cuts()) == (2, [])
+    assert all(table.get((TOPIC, number)) for number in range(2)) and not table.cuts()
 
 
-def test_forged_syslog_addresses_take_at_most_half(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(memory_table, "MAX_SYSLOG_SENDERS", 20)
+def test_forged_syslog_addresses_take_at_most_half() -> None:
     table = MemoryTable(200_000)
     fill(table, b"001", 200)
     for number in range(2_000):
         fill(table, b"10.0.%d.%d" % divmod(number, 256), 1)
     assert b"001" not in {cut.sender for cut in table.cuts()}
+
+
+@pytest.mark.parametrize(("queue", "location"), [("1", b"[001] (gate) any->x"), ("2", b"192.0.2.1")])
+def test_a_flood_from_ever_new_addresses_erases_no_attack_of_another_sender(
+    queue: str, location: bytes
+) -> None:
+    """The table holds the entries of about 100 addresses, and each of these has fewer than the attacked host."""
+    analyzer, levels = Analyzer(program(), host_name=b"m", memory_bytes=400_000), []
+    line = b"Dec 10 10:00:00 gate sshd[9]: %s password for %s from %s port 4242 ssh2"
+    for guess in range(-5, 9):
+        at = AT + 10 * guess
+        for number in range(40):
+            address = b"10.0.%d.%d" % (guess + 5, number)
+            analyzer.analyze(
+                Arrival("2", address, line % (b"Failed", b"u" + address, address), at + number / 4)
+            )
+        if guess >= 0:
+            log = line % (b"Accepted" if guess == 8 else b"Failed", b"root", b"203.0.113.9")
+            verdict = analyzer.analyze(Arrival(queue, location, log, at + 10))
+            assert verdict is not None
+            levels.append(verdict.level)
+    assert levels[7:] == [10, 12] and analyzer.forgotten > 1_000
+
+
+@pytest.mark.parametrize("max_bytes", [10_000_000, 20_000_000], ids=["full", "half full"])
+def test_one_write_removes_only_a_part_of_an_expired_flood(max_bytes: int) -> None:
+    table = MemoryTable(max_bytes)
+    fill(table, b"002", 25_000, expires_at=AT + 1)
+    counts = [len(table)]
+    for _ in range(400):
+        table.put((TOPIC, b"later"), 1, b"001", 200_000, AT + 60, NEVER)
+        counts.append(len(table))
+    assert max(before - after for before, after in pairwise(counts)) < 3_000 and len(table) == 1
+
+
+def test_a_syslog_sender_cannot_throttle_the_alerts_of_another_with_the_same_host_name() -> None:
+    lab = Lab(child(101, '<throttle timeframe="600">id</throttle>'), is_log_test=False)
+    log = b'Dec 10 10:00:00 localhost tst: {"id":"7"}'
+    senders = (b"192.0.2.1", b"192.0.2.1", b"192.0.2.2")
+    verdicts = [lab.analyzer.analyze(Arrival("2", sender, log, AT)) for sender in senders]
+    assert [verdict and verdict.is_alert for verdict in verdicts] == [True, False, True]
+
+
+def test_the_ignore_time_of_a_rule_ends_although_the_clock_went_back() -> None:
+    lab = Lab(child(101, "", 'level="9" ignore="60"'), is_log_test=False)
+    assert lab.ids("a", "b") == [101, 100]
+    lab.wait(-86_400)
+    assert lab.ids("c", "d") == [101, 100]
 
 
 def test_an_entry_of_several_senders_belongs_to_the_smaller_share() -> None:

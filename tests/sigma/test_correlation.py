@@ -29,6 +29,7 @@ def alerts(lab: SigmaLab, events: str) -> str:
     [
         (COUNT, "a:ana a:bob a:ANA a:ana a:ana b:ana", ". . . many . b"),
         (COUNT, "a:ana a:ana@30 a:ana@61 a:ana@90", ". . . many"),
+        (COUNT, "a:ana@9000 a:ana a:ana@100 a:ana@200 a:ana@201 a:ana@202", ". . . . . many"),
         (COUNT, "a a a", ". . ."),
         (COUNT + ", generate: true", "a:ana a:ana a:ana", "a a many+a"),
         (COUNT.replace("[a]", "[a, b]"), "ab:ana a:ana b:ana", ". . many"),

@@ -50,9 +50,11 @@ CUT_FRACTION: Final = 64
 SWEEP_EVERY_S: Final = 10.0
 WRITES_PER_SWEEP: Final = 8
 """Expired entries are removed from one share after so many writes, so that no event waits for all shares."""
-MAX_SYSLOG_SENDERS: Final = 10_000
-"""Senders without an agent that count like agents. The address of a datagram is easy to forge, so more of them get
-half of the table together."""
+MAX_SWEPT_BYTES: Final = 1 << 20
+"""Expired entries that one write removes. Later writes remove the rest."""
+MIN_SHARE_BYTES: Final = 32 << 10
+"""The address of a datagram is easy to forge. If senders without an agent hold over half of the table, they cannot push
+other shares below this size: the least active of them lose their entries instead, and the status names them."""
 MAX_CUTS: Final = 1_000
 """Pairs of sender and topic whose cuts are kept by name; the oldest go first. `forgotten` counts all cuts."""
 
@@ -63,14 +65,20 @@ Key = tuple[Any, ...]
 
 
 class Share:
-    """The shelves of one sender. `size` is their estimated memory in bytes."""
+    """The shelves of one sender. `size` is their estimated memory in bytes, and `written_at` the last of `writes`."""
 
-    __slots__ = ("sender", "shelves", "size")
+    __slots__ = ("sender", "shelves", "size", "writes", "written_at")
 
     def __init__(self, sender: bytes) -> None:
         self.sender = sender
         self.shelves: dict[Topic, Shelf] = {}
         self.size = 0
+        self.writes = 0
+        self.written_at = 0.0
+
+    def activity(self, at: float) -> float:
+        """Return a number that is lowest for a sender that wrote little, and long ago."""
+        return self.writes / (abs(at - self.written_at) + 1.0)
 
 
 class Shelf:
@@ -168,6 +176,9 @@ class MemoryTable:
         self._grow(entry.shelf, size + ENTRY_BYTES - entry.size)
         entry.value, entry.size, entry.worth = value, size + ENTRY_BYTES, worth
         entry.written_at, entry.expires_at = at, expires_at
+        share = entry.shelf.share
+        share.writes += 1
+        share.written_at = at
         self._writes += 1
         if self._writes >= WRITES_PER_SWEEP:
             self._writes = 0
@@ -238,41 +249,55 @@ class MemoryTable:
 
     def _sweep_next(self, at: float) -> None:
         if self._unswept:
-            self._sweep(self._unswept.pop(), at)
+            if self._sweep(self._unswept[-1], at, MAX_SWEPT_BYTES):
+                self._unswept.pop()
         elif abs(at - self._swept_at) >= SWEEP_EVERY_S:
             self._swept_at = at
             self._unswept = list(self._shares.values())
 
-    def _sweep(self, share: Share, at: float) -> None:
+    def _sweep(self, share: Share, at: float, wanted_bytes: int) -> bool:
+        """Remove expired entries until `wanted_bytes` are free. Return True if they ran out before."""
         expired: list[Entry] = []
         for shelf in share.shelves.values():
             for entry in shelf.entries:
-                if entry.expires_at >= at:
+                if entry.expires_at >= at or wanted_bytes <= 0:
                     break
                 expired.append(entry)
+                wanted_bytes -= entry.size
         for entry in expired:
             self._remove(entry)
+        return wanted_bytes > 0
 
     # -- a full table
 
     def _make_room(self, at: float) -> None:
+        target = self.max_bytes - self.max_bytes // CUT_FRACTION
         if abs(at - self._all_swept_at) >= SWEEP_EVERY_S:
-            self._all_swept_at = at
             for share in list(self._shares.values()):
-                self._sweep(share, at)
+                if not self._sweep(share, at, self.size - target):
+                    return
+            self._all_swept_at = at
             if self.size <= self.max_bytes:
                 return
-        target = self.max_bytes - self.max_bytes // CUT_FRACTION
-        shares = list(self._shares.values())
-        crowd = [share for share in shares if not share.sender.isdigit()]
-        if len(crowd) > MAX_SYSLOG_SENDERS and sum([share.size for share in crowd]) > self.max_bytes // 2:
-            shares = crowd
-        shares.sort(key=lambda share: -share.size)
+        shares = sorted(self._shares.values(), key=lambda share: -share.size)
         level = _level([share.size for share in shares], self.size - target)
+        crowd = [share for share in shares if not share.sender.isdigit()] if level < MIN_SHARE_BYTES else []
+        if sum([share.size for share in crowd]) <= self.max_bytes // 2:
+            self._cut_to_level(shares, level, target, at)
+            return
+        level = _level([share.size for share in crowd], self.size - target)
+        self._cut_to_level(crowd, max(level, MIN_SHARE_BYTES), target, at)
+        for share in sorted(crowd, key=lambda share: share.activity(at)):
+            if self.size <= target:
+                break
+            self._cut_share(share, share.size - (self.size - target), at)
+
+    def _cut_to_level(self, shares: list[Share], level: int, target: int, at: float) -> None:
+        """Cut `shares`, the largest first, down to `level` until the table has at most `target` bytes."""
         for share in shares:
             if self.size <= target or share.size <= level:
                 break
-            self._sweep(share, at)
+            self._sweep(share, at, share.size - level)
             self._cut_share(share, level, at)
 
     def _cut_share(self, share: Share, size: int, at: float) -> None:

@@ -343,7 +343,7 @@ class Analyzer:
         """
         now, began = int(event.at), self.state.ignored_since
         since = began.get(rule.number)
-        if since is not None and now - since < rule.ignore_s:
+        if since is not None and abs(now - since) < rule.ignore_s:  # the clock may have gone back
             return True
         if since is not None and self._is_log_test:
             del began[rule.number]

@@ -34,7 +34,7 @@ def cut_problems(cuts: Iterable[Cut], at: float) -> Iterator[str]:
     """Yield a problem for each sender that lost entries of the memory within the last hour, the largest loss first."""
     by_sender: dict[bytes, list[Cut]] = defaultdict(list)
     for cut in cuts:
-        if at - cut.at < CUT_SHOWN_FOR_S:
+        if abs(at - cut.at) < CUT_SHOWN_FOR_S:
             by_sender[cut.sender].append(cut)
     losses = sorted(by_sender.values(), key=lambda own: -sum(cut.entries for cut in own))
     for own in losses[:MAX_SENDERS]:

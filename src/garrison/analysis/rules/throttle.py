@@ -2,10 +2,10 @@
 
     <throttle timeframe="3600" series="ssh">srcip</throttle>
 
-Events form a series if they have the same agent, host, series name and values of the listed fields. An event raises
-an alert if it is the first, or if its level is the highest so far. Reminders follow after each `timeframe`, and after
-1,000, 10,000 ... events. A series ends `timeframe` seconds after the last event of its highest level.
-Composite rules and active responses see every event.
+Events form a series if they have the same agent or syslog sender, host, series name and values of the listed fields.
+An event raises an alert if it is the first, or if its level is the highest so far. Reminders follow after each
+`timeframe`, and after 1,000, 10,000 ... events. A series ends `timeframe` seconds after the last event of its highest
+level. Composite rules and active responses see every event.
 Source: docs/decisions/031-rules-for-current-software.md.
 """
 
@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from garrison.analysis.decoders.fields import add_note
-from garrison.analysis.event import Event
+from garrison.analysis.event import FROM_NETWORK, Event
 from garrison.analysis.memory_table import THROTTLES, VALUE_BYTES, MemoryTable, Topic
 
 COUNT_FIELD: Final = b"throttle.count"
@@ -135,7 +135,10 @@ class Throttles:
 
 def _series_values(option: ThrottleOption, event: Event) -> list[bytes] | None:
     host = event.header_host or event.hostname  # one agent may read the logs of many hosts
-    parts = [event.agent_id, host]
+    sender = (
+        event.sender() if event.queue == FROM_NETWORK else event.agent_id
+    )  # two devices may have one name
+    parts = [sender, host]
     size = len(host)
     for value_of in option.values:
         value = value_of(event)

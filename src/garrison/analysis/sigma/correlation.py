@@ -56,6 +56,8 @@ class CorrelationGroups:
         self, entries: _Entries, logic: CorrelationLogic, step: int, record: SigmaRecord, at: float
     ) -> bool:
         earliest = at - logic.timespan_s
+        if entries and next(iter(entries.values())) > at:  # the clock went back, and no entry would expire
+            entries.update({name: min(seen_at, at) for name, seen_at in entries.items()})
         entry: int | bytes | None
         match logic.kind:
             case "temporal_ordered":
