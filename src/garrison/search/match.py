@@ -11,7 +11,7 @@ from garrison.query.checks import record_check, spellings
 from garrison.query.evaluator import item_test
 from garrison.query.syntax import Condition
 from garrison.search.messages import AlertFilter
-from garrison.search.statement import address_pattern, escaped_text, user_pattern
+from garrison.search.statement import address_pattern, escaped_text, ipv6_in_text, is_ipv6, user_pattern
 from garrison.search.values import texts_of
 
 Test = Callable[[dict[str, Any], str], bool]
@@ -42,7 +42,9 @@ def matcher(wanted: AlertFilter) -> Test:
         tests.append(_any_text("related.user", user_pattern(wanted.user)))
     if wanted.text:
         texts = [escaped_text(text).lower() for text in spellings(wanted.text, "~")]
-        tests.append(lambda alert, line: any(text in line for text in texts))
+        patterns = [*map(re.escape, texts), *([ipv6_in_text(wanted.text)] if is_ipv6(wanted.text) else [])]
+        finds = re.compile("|".join(patterns)).search
+        tests.append(lambda alert, line: finds(line) is not None)
     if wanted.rule_group:
         tests.append(lambda alert, line: wanted.rule_group in texts_of(alert, "rule.groups"))
     if wanted.where is not None:

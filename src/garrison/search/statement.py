@@ -151,7 +151,8 @@ def _filter_condition(wanted: AlertFilter) -> Statement:
         texts = [
             escaped_text(text) if wanted.kind == "alerts" else text for text in spellings(wanted.text, "~")
         ]
-        add(f"regexp_matches({_SEARCHED[wanted.kind]}, ?, 'i')", "|".join(map(re2_literal, texts)))
+        patterns = [*map(re2_literal, texts), *([ipv6_in_text(wanted.text)] if is_ipv6(wanted.text) else [])]
+        add(f"regexp_matches({_SEARCHED[wanted.kind]}, ?, 'i')", "|".join(patterns))
     if wanted.where is not None:
         where = sql_condition(wanted.where, record_check, partial(_sql_field, wanted.kind), DUCKDB)
         add(where.text, *where.values)
@@ -163,8 +164,7 @@ def _address(address: str, kind: Kind) -> Statement:
     if ":" in address:
         pattern = address_pattern(address)
         parts = [Statement(_PATTERN_TEST.format(name), (":", pattern)) for name in RELATED["related.ip"]]
-        whole = f"(^|[^0-9a-f:]){pattern}($|[^0-9a-f:]|:($|[^0-9a-f:]))"
-        in_log = Statement('regexp_matches(lower("event.original"), ?)', (whole,))
+        in_log = Statement('regexp_matches(lower("event.original"), ?)', (ipv6_in_text(address),))
     else:
         parts = [Statement(f'"{name}" IN (?, ?)', _ipv4_forms(address)) for name in RELATED["related.ip"]]
         whole = f"(^|[^0-9.]){re2_literal(address)}($|[^0-9])"
@@ -172,6 +172,16 @@ def _address(address: str, kind: Kind) -> Statement:
             '(contains("event.original", ?) AND regexp_matches("event.original", ?))', (address, whole)
         )
     return joined([*parts, in_log] if kind == "events" else parts, " OR ")
+
+
+def is_ipv6(text: str) -> bool:
+    """Return True for one IPv6 address."""
+    return ":" in text and "/" not in text and is_network(text)
+
+
+def ipv6_in_text(address: str) -> str:
+    """Return a regular expression that finds the whole address, in every spelling, within a text in lower case."""
+    return f"(^|[^0-9a-f:]){address_pattern(address)}($|[^0-9a-f:]|:($|[^0-9a-f:]))"
 
 
 def _ipv4_forms(address: str) -> tuple[str, str]:
@@ -199,7 +209,8 @@ def escaped_text(text: str) -> str:
 def needed_texts(wanted: AlertFilter) -> list[bytes]:
     """Return ASCII texts in lower case that the JSON line of every match contains, in any letter case."""
     address = "" if ":" in wanted.address else wanted.address  # IPv6 has many spellings
-    texts = (*wanted.text.split("\\"), *wanted.user.split("\\"), address, wanted.rule, wanted.rule_group)
+    free_texts = [] if is_ipv6(wanted.text) else wanted.text.split("\\")
+    texts = (*free_texts, *wanted.user.split("\\"), address, wanted.rule, wanted.rule_group)
     return [escaped_text(text).lower().encode() for text in texts if text and text.isascii()]
 
 
