@@ -69,6 +69,7 @@ class NodeStatus:
         at = node.clock.now().timestamp()
         if self.history.is_due(at):
             self.history.note(self._reading(), at)
+        self.history.note_alerts(node.analysis.outputs.counts())
         if node.is_ready and node.agents is not None and self._waves.is_over(self._connected()):
             freeze()
 

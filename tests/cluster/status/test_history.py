@@ -13,6 +13,7 @@ from garrison.cluster.status.history import (
     STATES,
     History,
     HistoryReading,
+    decode_running,
     decode_series,
     joined,
 )
@@ -26,6 +27,19 @@ def reading(events: int, alerts: AlertCounts | None = None, agents: int = 2) -> 
     return HistoryReading(
         events=events, alerts=alerts or AlertCounts(), agents=agents, states={"active": agents}
     )
+
+
+def test_alerts_count_as_running_until_their_minute_ends() -> None:
+    tally, history = AlertTally(), History()
+    history.note(reading(0), NOON * 60)
+    for level in (3, 12, 14):
+        tally.accept(level, 0.0)
+    tally.written(tally.take(), 0.045)
+    history.note_alerts(tally.counts())
+    of_nodes = [history.running(), decode_running({"running": {"high": 1}}), decode_running({})]
+    assert joined(NOON, 1, {}, running=of_nodes).running == {"low": 1, "medium": 0, "high": 3}
+    history.note(reading(3, tally.counts()), NOON * 60 + 60)
+    assert history.running() == {"low": 0, "medium": 0, "high": 0}
 
 
 def test_a_minute_holds_what_came_in_it_and_nothing_is_known_before() -> None:

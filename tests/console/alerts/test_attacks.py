@@ -51,13 +51,13 @@ async def test_a_day_without_alerts_says_so(tmp_path: Path) -> None:
         assert 'id="attacks"' not in part and 'id="overview"' in part
 
 
-@pytest.mark.parametrize(("high", "total"), [([5.0, 0.0], "5"), ([5.0, None], "≥ 5")])
+@pytest.mark.parametrize(("high", "total"), [([5.0, 0.0], "7"), ([5.0, None], "≥ 7")])
 @played
 async def test_the_legend_of_the_last_hour_has_figures_of_the_whole_hour(
     tmp_path: Path, high: list[float | None], total: str
 ) -> None:
     async with console(tmp_path) as lab:
-        known = history([None, 1.0])
+        known = history([None, 1.0]) | {"running": {"high": 2}}
         known["nodes"]["node01"] |= {"high": high, "events": [240.0, 0.0]}
         fill(lab, "word").answers["GET /x/v1/history"] = known
         page = await lab.get("/")

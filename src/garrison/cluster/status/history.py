@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import get_args
 
 from msgspec import Struct
@@ -55,6 +55,7 @@ class History:
         self._minutes: deque[tuple[int, dict[str, float | None]]] = deque(maxlen=MAX_MINUTES)
         self._last = NOTHING
         self._current: int | None = None
+        self._present_alerts = NOTHING.alerts
 
     def is_due(self, at: float) -> bool:
         """Return True when a minute has ended at `at`, seconds since 1970."""
@@ -67,7 +68,16 @@ class History:
             self._minutes.append((ended, _values(self._last, reading)))
         while self._minutes and self._minutes[-1][0] >= minute:
             self._minutes.pop()
-        self._current, self._last = minute, reading
+        self._current, self._last, self._present_alerts = minute, reading, reading.alerts
+
+    def note_alerts(self, alerts: AlertCounts) -> None:
+        """Record the counters of alerts within the present minute."""
+        self._present_alerts = alerts
+
+    def running(self) -> dict[str, int]:
+        """Return the alerts of each band since the last ended minute."""
+        values = _values(self._last, replace(self._last, alerts=self._present_alerts))
+        return {band: int(values[band] or 0) for band in BANDS}
 
     def series(self, first: int, count: int) -> MinuteSeries:
         """Return `count` values from the minute `first` on, by the names of SERIES and STATES."""
@@ -103,14 +113,20 @@ def decode_series(values: Document, count: int) -> MinuteSeries:
     return found
 
 
+def decode_running(values: Document) -> dict[str, int]:
+    """Return the alerts of the running minute from another node's answer. Nodes of 0.3.0 send none."""
+    return convert(values.get("running", {}), dict[str, int])
+
+
 class ClusterMinutes(Struct, frozen=True, rename={"start": "from"}):
-    """The series of all nodes from `start` on, seconds since 1970."""
+    """The series of all nodes from `start` on, seconds since 1970. `running` has the later alerts of each band."""
 
     step_s: int
     start: int
     left: Mapping[str, float]
     nodes: Mapping[str, MinuteSeries]
     states: MinuteSeries
+    running: Mapping[str, int] = {}
 
 
 def joined(
@@ -118,6 +134,7 @@ def joined(
     count: int,
     found: Mapping[str, MinuteSeries | None],
     left: Mapping[str, float] | None = None,
+    running: Sequence[Mapping[str, int]] = (),
 ) -> ClusterMinutes:
     """Return the series of all nodes, with None for each value of a node that did not answer.
 
@@ -130,6 +147,7 @@ def joined(
         step_s=STEP_S,
         start=first * STEP_S,
         left=dict(left or {}),
+        running={band: sum(alerts.get(band, 0) for alerts in running) for band in BANDS},
         nodes={
             node: {name: series[name] if series is not None else nothing for name in SERIES}
             for node, series in found.items()

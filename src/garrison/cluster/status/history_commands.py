@@ -11,6 +11,7 @@ from garrison.cluster.status.history import (
     ClusterMinutes,
     History,
     MinuteSeries,
+    decode_running,
     decode_series,
     joined,
 )
@@ -37,16 +38,18 @@ class HistoryCommands:
             own,
             *sorted(node_info.name for node_info in self._deps.presence.nodes() if node_info.name != own),
         ]
-        found = await asyncio.gather(*(self._of(name, first, count) for name in names))
+        answers = await asyncio.gather(*(self._of(name, first, count) for name in names))
+        by_node = {name: series for name, (series, _) in zip(names, answers, strict=True)}
         down = {node.name: node.left_at for node in self._deps.known_nodes.absent()}
-        return joined(first, count, dict(zip(names, found, strict=True)) | dict.fromkeys(down), down)
+        return joined(first, count, by_node | dict.fromkeys(down), down, [running for _, running in answers])
 
-    async def _of(self, node: str, first: int, count: int) -> MinuteSeries | None:
+    async def _of(self, node: str, first: int, count: int) -> tuple[MinuteSeries | None, dict[str, int]]:
         try:
-            return decode_series(await self._deps.dispatcher.ask(node, ShowOwnMinutes(first, count)), count)
+            answer = await self._deps.dispatcher.ask(node, ShowOwnMinutes(first, count))
+            return decode_series(answer, count), decode_running(answer)
         except (FabricError, Refused, PeerError):
-            return None  # this node is shown with a gap, and the others are complete
+            return None, {}  # this node is shown with a gap, and the others are complete
 
     @handler
     async def _own_history(self, asked: ShowOwnMinutes) -> Document:
-        return self._own.series(asked.first, asked.count)
+        return {**self._own.series(asked.first, asked.count), "running": self._own.running()}

@@ -134,8 +134,9 @@ def _versions(agents: dict[str, Any]) -> list[tuple[str, int, str, str]]:
 
 
 def _total(history: dict[str, Any], name: str) -> int:
-    """Return the sum of all known minutes of all nodes."""
-    return round(sum(value or 0 for series in history["nodes"].values() for value in series[name]))
+    """Return the sum of all known minutes of all nodes, with the running one."""
+    ended = sum(value or 0 for series in history["nodes"].values() for value in series[name])
+    return round(float(ended + history.get("running", {}).get(name, 0)))
 
 
 def _sum(history: dict[str, Any], name: str, by: float = 1.0) -> list[float | None]:
