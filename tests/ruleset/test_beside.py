@@ -166,6 +166,13 @@ def test_an_id_of_the_site_means_its_own_rule_and_the_starter_rule_moves(root: s
     assert ids(program, *[GUESS] * 8, login) == [*[210104] * 7, 220110, 200112]
 
 
+@apart_or_not
+def test_a_count_of_the_site_does_not_switch_off_those_of_the_starter_rules(root: str) -> None:
+    counting = rule(100001, "<if_matched_sid>200104</if_matched_sid>", 'level="7" frequency="9"')
+    logs = [*[GUESS] * 8, GUESS.replace("Failed", "Accepted")]
+    assert ids(site(root + counting), *logs) == [*[200104] * 7, 200110, 200112]
+
+
 def test_an_overwriting_rule_changes_the_starter_rule_and_moves_none() -> None:
     program = site(rule(200104, "<match>^Failed password</match>", 'level="9" overwrite="yes"'))
     assert not program.moved_ids and next(r.info.level for r in program.rules if r.info.id == 200104) == 9

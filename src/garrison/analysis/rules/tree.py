@@ -55,6 +55,9 @@ class TreeBuilder:
         self._weights: dict[int, int] = {}
         self._feeds: dict[int, list[int]] = {}
         self._sid_windows: dict[int, int] = {}
+        self._counted_by_id: set[tuple[int, bool]] = set()
+        """The ids in `if_matched_sid`, each with True if a starter rule names it, and False if a site's rule does."""
+        self._starter_windows: set[int] = set()
         self._searched: dict[int, int | None] = {}
         self._windows: list[tuple[bytes, bytes]] = []
         self._broken: set[int] = set()
@@ -237,8 +240,12 @@ class TreeBuilder:
         window: int | None = None
         if text.matched_sid is not None:
             window = self._window_of(text.matched_sid)
+            if text.matched_sid in self._by_id:
+                self._counted_by_id.add((text.matched_sid, is_starter(text.path)))
         elif text.matched_group is not None:
             window = self._new_window(text.id, b"group " + text.matched_group)
+            if is_starter(text.path):
+                self._starter_windows.add(window)
             fits = osmatch.compile_match(text.matched_group).test
             counted = [earlier for earlier in self.rules if fits(earlier.info.groups)]
             for earlier in counted:
@@ -288,10 +295,19 @@ class TreeBuilder:
             self._of_groups.setdefault(rule.info.groups, {})[number] = moved.pop(number)
 
     def link(self) -> None:
-        """Set the windows that each rule feeds, after all rules are added."""
+        """Set the windows that each rule feeds, after all rules are added.
+
+        By the specification, a rule that is counted by its id no longer counts for a group. This holds within the site's
+        rules and within the starter's, so that neither can switch off a count of the other.
+        """
         for rule in self.rules:
             own = self._sid_windows.get(rule.info.id)
-            rule.feeds = (own,) if own is not None else tuple(self._feeds[rule.number])
+            of_groups = tuple(
+                window
+                for window in self._feeds[rule.number]
+                if (rule.info.id, window in self._starter_windows) not in self._counted_by_id
+            )
+            rule.feeds = of_groups if own is None else (own, *of_groups)
             if own is not None:  # events of a changed rule no longer count
                 self._windows[own] = (self._windows[own][0], blake2b(rule.definition, digest_size=8).digest())
 
