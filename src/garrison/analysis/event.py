@@ -294,6 +294,8 @@ class Verdict:
         is_alert: bool = False,
         is_mailed: bool = False,
         sigma: Verdict | None = None,
+        exploited: Verdict | None = None,
+        is_added: bool = False,
     ) -> None:
         self.event = event
         self.rule = rule
@@ -305,8 +307,8 @@ class Verdict:
         self.is_alert = is_alert
         self.is_mailed = is_mailed
         self.sigma = sigma
-        self.exploited = None
-        self.is_added = False
+        self.exploited = exploited
+        self.is_added = is_added
 
     @property
     def is_further(self) -> bool:
