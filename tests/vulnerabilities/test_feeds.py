@@ -416,3 +416,18 @@ def test_the_first_and_the_two_newest_feeds_stay_however_large(
         folder.assemble(feed)
     assert folder.copies() == [folder.copy_of(feeds[n]) for n in (0, 2, 3)]
     assert folder.known_at(day(2)) == folder.copy_of(feeds[2])
+
+
+@pytest.mark.parametrize(("source", "ecosystem"), [("debian", "Debian:12"), ("alpine", "Alpine:v3.22")])
+def test_osv_without_the_tracker_is_named(tmp_path: Path, source: str, ecosystem: str) -> None:
+    make_feed(tmp_path, {f"{source}/a.json": osv(A, ecosystem, "1-2")}, warnings=(warned := []))
+    assert [line.partition(",")[0] for line in warned] == [f"{source}: no host can be judged"]
+
+
+def test_a_notice_without_a_cve_for_its_release_is_named(tmp_path: Path) -> None:
+    notice = osv("USN-1-2", "Ubuntu:22.04:LTS", "1-2", related=[A])
+    notice["affected"][0]["database_specific"] = {"cves_map": {"cves": []}}
+    make_feed(
+        tmp_path, {"debian/a.json": tracker(curl={A: ""}), "ubuntu/a.json": notice}, warnings=(warned := [])
+    )
+    assert "ubuntu: 1 entries are not used, because they name no CVE: USN-1-2" in warned

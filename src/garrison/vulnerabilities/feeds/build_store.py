@@ -50,6 +50,8 @@ is too large."""
 MAX_EXAMPLES = 8
 """Examples in a warning about unused entries. The warning counts all."""
 
+_TRACKERS = {"debian": "the JSON of the security tracker", "alpine": "the files of secdb"}
+
 _MALFORMED = (LookupError, TypeError, AttributeError, ValueError, RecursionError, msgspec.MsgspecError)
 """The readers take the documented form for granted. A record of another form raises one of these."""
 
@@ -100,6 +102,7 @@ class _FactSorter:
         self._cves: set[str] = set()
         self._unused: dict[str, Counter[str]] = defaultdict(Counter)
         self._inexact: Counter[str] = Counter()
+        self._sources_with_statements: set[str] = set()
         database.executescript("""
             PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;
             CREATE TABLE statements (release, package, body);
@@ -126,6 +129,10 @@ class _FactSorter:
             )
         self._unused.clear()
         skipped = days.pop(None, 0)
+        if days and name in _TRACKERS and name not in self._sources_with_statements:
+            self._warn(
+                f"{name}: no host can be judged, because OSV gives only scores. Add {_TRACKERS[name]}."
+            )
         return SourceSummary(name, max(filter(None, days), default=date.min), days.total(), skipped)
 
     def _add(self, source: str, place: str, record: SourceRecord) -> bool | None:
@@ -149,6 +156,8 @@ class _FactSorter:
             return False
         self._database.executemany("INSERT INTO statements VALUES (?, ?, ?)", statements)
         self._database.executemany("INSERT INTO details VALUES (?, ?, ?, ?)", details)
+        if statements:
+            self._sources_with_statements.add(source)
         return None if kinds == {UnusedEntry} else True
 
     def write(self, writer: FeedWriter, summary: FeedSummary) -> FeedContents:

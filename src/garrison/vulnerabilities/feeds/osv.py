@@ -131,6 +131,8 @@ def _ubuntu_facts(
         "cves_map"
     ):  # a notice fixes other CVEs in each release
         severities = {each["id"]: _priority(each) for each in listed["cves"]}
+        if cves and not severities:
+            yield UnusedEntry("they name no CVE", record["id"])
     is_notice = record["id"].startswith("USN-")
     for state, fixed, note in _ranges(affected):
         for cve, severity in severities.items():
