@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from itertools import islice
 from pathlib import Path
 from typing import Any, get_args
 
 import pytest
 from msgspec.structs import replace
 
+from garrison.agent.inventory.tables import keyed_rows
+from garrison.agent.states.table import decode_reply
 from garrison.cli.ruleset.logtest_jsonl import answer_all
 from garrison.ground.errors import Refused
 from garrison.hosts.tables import OSINFO, PACKAGES
@@ -444,3 +447,26 @@ def test_a_step_ends_after_a_batch_of_hosts_without_alerts(
 def test_a_stored_decision_with_an_unusable_purl_hides_nothing(lab: FindingLab) -> None:
     lab.decide(decision(package="pkg:npm/curl"))
     assert found(lab, state="decided") == []
+
+
+def test_a_scan_during_a_synchronization_solves_nothing_early(lab: FindingLab) -> None:
+    lab.host(5)
+    synchronize(lab, 5, "packages", [deb("curl", "1-1")])
+    lab.alerts()
+    table = started_table("packages", [deb("curl", "1-2")])
+    lab.send(5, table.check(1))
+    lab.send(5, *table.apply_scan(keyed_rows("packages", [deb("curl", "1-2"), deb("vim", "1")]), day(0)))
+    assert found(lab, agents=[5]) == [] == lab.alerts()
+    assert [alert for _ in synchronizing(lab, 5, table) for alert in lab.alerts()] == [("005", A, "Solved")]
+
+
+def test_a_first_scan_that_outlasts_several_checks_is_compared_once(lab: FindingLab) -> None:
+    lab.host(5)
+    lab.alerts()
+    table = started_table("packages", curl_family("1-1"))
+    rows = table.serve(decode_reply(lab.send(5, table.check(1)).answers[0][1].removeprefix(b"#!-")))
+    for number in range(2, 6):
+        lab.send(5, *islice(rows, 3), table.check(number))
+        assert lab.alerts() == []
+    lab.send(5, *rows)
+    assert lab.alerts() == [("005", A, "Active"), ("005", B, "Active")]

@@ -176,6 +176,7 @@ class HostWriter:
     def _check_range(self, agent: int, check: RangeCheck, outcome: BatchOutcome) -> None:
         rows, table = self._rows, check.table
         state, budget = rows.state(agent, table), rows.budget(agent)
+        has_advanced = state.changed > state.scan_end
         if check.is_global and table not in FIM_TABLES:
             state.scan_end = rows.moment
         if check.is_global and self._touched.pop((agent, table), None) is not None:
@@ -192,7 +193,7 @@ class HostWriter:
         count, checksum = ordered.of_range(check.begin, check.end)
         budget.work += count // _ROWS_IN_MEMORY
         if not count or checksum != check.checksum:
-            self._syncs.note_failed_check(agent, check)
+            self._syncs.note_failed_check(agent, check, has_advanced=has_advanced)
             budget.take_change(table, 0, is_new=not count)  # rows that would be refused are not requested
             repair = self._repairs.setdefault((agent, table), TableRepair())
             outcome.answers.append((agent, repair.answer(check, count)))

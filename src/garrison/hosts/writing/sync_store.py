@@ -15,7 +15,7 @@ import sqlite3
 from msgspec import Struct
 from msgspec.structs import astuple
 
-from garrison.hosts.schema import END_OF_TIME
+from garrison.hosts.schema import END_OF_TIME, SECOND
 from garrison.hosts.tables import FIM_TABLES, JUDGED_TABLES, HostTable
 from garrison.hosts.writing.budget import MAX_HOURLY_WORK
 from garrison.hosts.writing.integrity import encode_answer
@@ -24,6 +24,8 @@ from garrison.hosts.writing.row_store import RowStore
 
 MAX_SYNC_ROUNDS = 3
 """Global checks of one synchronization. After them, the rows count as they are, and a new synchronization begins."""
+MAX_ADVANCING_S = 6 * 3600
+"""For this time, the count of checks starts over whenever packages have arrived. Alerts about the host wait meanwhile."""
 
 _ROWS_PER_WORK = 100
 """Rows whose checksum costs one unit of an agent's budget when the writer computes it on its own."""
@@ -63,8 +65,11 @@ class SyncStore:
         values = agent, table.name, END_OF_TIME, *astuple(sync)
         self._db.execute("REPLACE INTO syncs VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", values)
 
-    def note_failed_check(self, agent: int, check: RangeCheck) -> None:
-        """Begin or continue the synchronization of the table. Watched files have one only for their first scan."""
+    def note_failed_check(self, agent: int, check: RangeCheck, *, has_advanced: bool) -> None:
+        """Begin or continue the synchronization of the table. Watched files have one only for their first scan.
+
+        `has_advanced` is True if rows have changed since the last global check.
+        """
         table, moment = check.table, self._rows.moment
         if not check.is_global:
             self._db.execute(f"UPDATE syncs SET active = ? {_OPEN}", (moment, agent, table.name))
@@ -73,6 +78,8 @@ class SyncStore:
             return
         sync = self._open(agent, table)
         began, rounds = (sync.began, sync.rounds) if sync else (moment, 0)
+        if has_advanced and table in JUDGED_TABLES and moment - began < MAX_ADVANCING_S * SECOND:
+            rounds = 0
         if rounds + 1 >= MAX_SYNC_ROUNDS:
             self.end(agent, table)
             began, rounds = moment + 1, 0
@@ -90,8 +97,11 @@ class SyncStore:
             self._save(agent, table, _OpenSync(self._rows.moment, self._rows.moment))
 
     def note_event(self, agent: int, table: HostTable) -> None:
-        """End the synchronization, because the agent has scanned again and its check is outdated."""
-        if (sync := self._open(agent, table)) is not None and sync.request:
+        """End the synchronization, because the agent has scanned again and its check is outdated.
+
+        That of a judged table goes on with the check that ends the scan, because its rows are still a mix.
+        """
+        if table not in JUDGED_TABLES and (sync := self._open(agent, table)) is not None and sync.request:
             state = self._rows.state(agent, table)
             state.is_filled |= table not in FIM_TABLES and state.highest >= sync.last_key
             self.end(agent, table)
