@@ -229,7 +229,8 @@ async def test_every_page_is_there(tmp_path: Path, name: str) -> None:
         lab.node.cluster.held[HELD] = [b"<group/>", b"<group name='old'/>"]
         found = {path: (await lab.ask("GET", path)).status for path in pages(SCENES[name])}
         assert len(found) > 30
-        if SCENES[name].agents:  # the played cluster has no findings, so it refuses to explain one
+        if SCENES[name].agents:  # the played cluster has no feed, so it refuses to explain or export
+            assert found.pop("/vulnerabilities/hosts/001/export") == 400
             assert found.pop(f"/vulnerabilities/hosts/001/cves/{CVE}") == 400
         assert {path: status for path, status in found.items() if status != 200} == dict.fromkeys(
             REDIRECTS, 303
