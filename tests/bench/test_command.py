@@ -90,7 +90,7 @@ def measured(tmp_path: Path, *words: str | Path) -> Result:
     result = read_result(path.read_text(), str(path))
     for name, figure in result.figures.items():
         assert name in done.stdout
-        assert figure.value >= 0
+        assert figure.value >= 0 or figure.unit == "kB"  # a node may free more memory than a few agents take
     assert result.problems == []
     return result
 
