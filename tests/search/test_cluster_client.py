@@ -18,7 +18,7 @@ from tests.search.written import NOON
 DAY_S = 86_400
 
 
-def test_only_a_period_with_deleted_records_gets_the_hint(tmp_path: Path) -> None:
+def test_deleted_records_and_a_condition_as_free_text_get_a_hint(tmp_path: Path) -> None:
     write_alerts(tmp_path, NOON - 3 * DAY_S)
     write_alerts(tmp_path, NOON)
     seal_all(tmp_path)
@@ -32,3 +32,5 @@ def test_only_a_period_with_deleted_records_gets_the_hint(tmp_path: Path) -> Non
     ]
     assert not asyncio.run(search.hints(AlertFilter(since=NOON - 2 * DAY_S, until=NOON)))
     assert not asyncio.run(search.hints(AlertFilter(since=0, until=NOON, kind="events")))
+    for text, count in (("rule.level>=10", 1), ("Failed password", 0)):
+        assert len(asyncio.run(search.hints(AlertFilter(since=NOON - 60, until=NOON, text=text)))) == count

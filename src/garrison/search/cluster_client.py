@@ -14,7 +14,7 @@ from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.errors import FabricError, Refused
 from garrison.history.segments import time_text
 from garrison.search import merge
-from garrison.search.hints import doubtful_fields, field_hint, probe_for
+from garrison.search.hints import doubtful_fields, field_hint, probe_for, text_hints
 from garrison.search.merge import MergedAlert
 from garrison.search.messages import (
     AlertFilter,
@@ -152,7 +152,8 @@ class ClusterSearch:
 
         Call it after `gather` or `page`. `records` are the shown ones, whose fields need no further search.
         """
-        matched, hints = sum(outcome.matched for outcome in self.outcomes.values()), []
+        matched = sum(outcome.matched for outcome in self.outcomes.values())
+        hints = [] if matched else text_hints(wanted.text)
         for field in doubtful_fields(wanted, by, records, matched):
             probe = probe_for(wanted, field)
             gathered = await gather_answers(

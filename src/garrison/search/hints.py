@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Sequence
 from difflib import get_close_matches
 from typing import Any
@@ -22,6 +23,7 @@ _KNOWN = sorted(
     | {column.member for column in COPIED.values()}
     | {member for members in CHOSEN.values() for member in members}
 )
+_CONDITION = re.compile(r"\(*[A-Za-z_][\w.]* ?(?:[=<>~]|!=)")
 _CERTAIN = ("timestamp", "rule.id", "rule.level", "agent.id")
 _SHORT_NAMES = {"user": "related.user", "ip": "related.ip", "address": "related.ip", "level": "rule.level"}
 
@@ -56,6 +58,15 @@ def probe_for(wanted: AlertFilter, field: str) -> FindAlerts:
         where=Clause(field=field, op="!=", value="null"),
     )
     return FindAlerts(filter=having, want=1, has_lines=False, within_s=PROBE_S)
+
+
+def text_hints(text: str) -> list[str]:
+    """Return the hint for a free text that found nothing, if it looks like a condition on a field."""
+    if not _CONDITION.match(text):
+        return []
+    return [
+        "the text was searched letter by letter; a condition on a field belongs in the query (-q, or q in the API)"
+    ]
 
 
 def field_hint(field: str, records: str) -> str:
