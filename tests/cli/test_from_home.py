@@ -56,7 +56,7 @@ def test_a_successor_has_the_ports_and_rule_files_of_the_former_manager(
     config = load_manager(home).config
     assert [(each.port, set(each.protocols)) for each in config.remotes] == [
         (2514, {"tcp", "udp"}),
-        (514, {"udp"}),
+        (514, {"tcp", "udp"}),
     ]
     assert config.auth.port == 2515 and config.global_.logall
     files = [each.path for each in load_ruleset(config.ruleset, config.alerts, home.root).rules]

@@ -105,7 +105,7 @@ NODE_OPTIONS: list[tuple[str, str, Any, str, Any, tuple[str, str] | None]] = [
     ("global", "global_.agents_disconnection_alert_time_s", 0, "<agents_disconnection_alert_time>1w</agents_disconnection_alert_time>", 604800, interval("agents_disconnection_alert_time")),
     ("global", "global_.rotate_interval_s", 0, "<rotate_interval>1d</rotate_interval>", 86400, of("rotate_interval", "599", "0 for no rotation, or a time from 600s to 1d")),
     ("global", "global_.max_output_size", 0, "<max_output_size>10M</max_output_size>", 10 << 20, of("max_output_size", "999999", "0 for no limit, or a size from 1000000 to 1024G")),
-    ("alerts", "alerts.log_alert_level", 3, "<log_alert_level>0</log_alert_level>", 0, number("log_alert_level", 0, 2**31 - 1)),
+    ("alerts", "alerts.log_alert_level", 3, "<log_alert_level>0</log_alert_level>", 0, number("log_alert_level", 0, 16)),
     ("alerts", "alerts.email_alert_level", 12, "<email_alert_level>16</email_alert_level>", 16, number("email_alert_level", 0, 255)),
     ("ruleset", "ruleset.rule_dirs", (), '<rule_dir>a</rule_dir><rule_dir pattern="x$">b</rule_dir>', (FolderConfig(path="a"), FolderConfig(path="b", pattern="x$")),
      ('<rule_dir match="x">a</rule_dir>', "unknown attribute of <rule_dir>: match; use only 'pattern'")),

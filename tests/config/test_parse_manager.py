@@ -83,7 +83,7 @@ def test_every_option_of_the_cluster() -> None:
         (GOOD + "<disabled>maybe</disabled>", 5, "Allowed values for 'disabled' field are 'yes' and 'no'. Found: 'maybe'"),
         (GOOD + "<hidden>maybe</hidden>", 5, "invalid value for element 'hidden': 'maybe'"),
         (GOOD + "<name>a b</name>", 5, "invalid value for element 'name': 'a b'"),
-        (GOOD + "<node_name>a.b</node_name>", 5, "invalid value for element 'node_name': 'a.b'"),
+        (GOOD + "<node_name>a b/</node_name>", 5, "invalid value for element 'node_name': 'a b/'"),
         (GOOD + "<bind_addr>a b</bind_addr>", 5, "invalid value for element 'bind_addr': 'a b'"),
         (GOOD + "<nonsense>1</nonsense>", 5, "invalid element in the configuration: 'nonsense'"),
         (GOOD + "<nodes><note>1</note></nodes>", 5, "invalid element in the configuration: 'note'"),
@@ -213,7 +213,7 @@ def test_remote_options() -> None:
     secure, syslog = parse(text).config.remotes
     assert secure.protocols == {"tcp", "udp"} and secure.local_ip == "127.0.0.9"
     assert secure.proxy_trusted == ("10.0.0.0/8",) and secure.connection_overtake_time_s == 0
-    assert syslog.port == 514 and syslog.protocols == {"udp"}
+    assert syslog.port == 514 and syslog.protocols == {"tcp", "udp"}
     twice = "<ossec_config>" + "<remote><connection>secure</connection></remote>" * 2 + "</ossec_config>"
     assert "a second <remote> has <connection>secure</connection>" in faults_of(twice)[0].found
     trusting = "<ossec_config><remote><proxy_protocol>yes</proxy_protocol></remote></ossec_config>"

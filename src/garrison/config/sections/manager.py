@@ -22,7 +22,7 @@ from garrison.config.model import (
     RuleTestConfig,
 )
 from garrison.config.sections import checks
-from garrison.config.sections.reading import Faults, Section, whole
+from garrison.config.sections.reading import MAX_RULE_LEVEL, Faults, Section, whole
 from garrison.ground.log import printable
 
 _GLOBAL_WITHOUT_EFFECT = (
@@ -113,7 +113,7 @@ def read_alerts(sections: list[Section]) -> AlertsConfig:
     config = AlertsConfig()
     for section in sections:
         config = AlertsConfig(
-            log_alert_level=section.level("log_alert_level", config.log_alert_level),
+            log_alert_level=section.number("log_alert_level", config.log_alert_level, 0, MAX_RULE_LEVEL),
             email_alert_level=section.number(
                 "email_alert_level", config.email_alert_level, 0, _MAX_MAIL_LEVEL
             ),
