@@ -73,6 +73,8 @@ async def play(nodes: Cluster, agent: Agent) -> None:
     assert [row["full_log"] for row in read_rows(alerts) if row["location"] == "rootcheck"] == [
         "A new finding."
     ]
+    # After the kill, m2 may write this session late. It would then end the next one, and a real agent connects again.
+    await wait(lambda: nodes.ask("m3", "agents", {"nodes": ["m2"], "statuses": []}))
     stock.close()
 
     nodes.start("m1", "w1")
