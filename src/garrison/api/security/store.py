@@ -483,6 +483,9 @@ class SecurityStore:
             await asyncio.to_thread(
                 self._files.save, self._current[0] if self._current else None, self.copy, self._keys
             )
+        except asyncio.CancelledError:
+            self._copy_is_stale.set()  # the thread may not have written yet, so `run` saves again at its end
+            raise
         except StoreError as error:
             self._copy_is_stale.set()
             log.error("The local copy of the API's security is not up to date: %s", error)
