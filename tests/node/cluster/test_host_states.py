@@ -40,6 +40,8 @@ async def synchronize(stock: StockAgent, host: PlayedHost) -> int:
         stock.send(*messages, LAST_CHECK)
         messages = []
         while b"hotfixes" not in (answer := await stock.receive()):
+            if not answer:
+                raise ConnectionError("the node closed the connection")
             messages += host.answer(answer)
     return host.rows_sent - before
 
@@ -73,14 +75,20 @@ async def play(nodes: Cluster, agent: Agent) -> None:
     assert [row["full_log"] for row in read_rows(alerts) if row["location"] == "rootcheck"] == [
         "A new finding."
     ]
-    # After the kill, m2 may write this session late. It would then end the next one, and a real agent connects again.
-    await wait(lambda: nodes.ask("m3", "agents", {"nodes": ["m2"], "statuses": []}))
     stock.close()
 
     nodes.start("m1", "w1")
-    stock = await connect(nodes, agent, "w1")
-    stock.send(host.write("/etc/7", 1000))
-    assert await synchronize(stock, host) == 0
+    change = host.write("/etc/7", 1000)
+    for attempts_left in (2, 1, 0):
+        stock = await connect(nodes, agent, "w1")
+        stock.send(change)
+        try:
+            assert await synchronize(stock, host) == 0
+            break
+        except ConnectionError:
+            # m2's late report about its own session may end the one at a restricted node. An agent connects again.
+            stock.close()
+            assert attempts_left and "is connected to m2 as well" in nodes["w1"].log()
     await wait(lambda: all(host.is_stored(store_path(nodes[name].home)) for name in MEMBERS))
     assert stored("m1") == stored("m2") == stored("m3") and len(stored("m1")) == 65
     assert not store_path(nodes["w1"].home).exists()
