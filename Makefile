@@ -14,12 +14,13 @@ COMPILED ?= $(RELEASES)
 REVISION ?= $(shell git rev-list --count HEAD 2>/dev/null || echo 1)
 
 .PHONY: wheels debs packages test-packages
-.PHONY: help demo test test-upgrade test-peers chaos losses check format deps lock clean bench-analysis bench-memory bench-sigma bench-history compiled test-compiled bench-compiled
+.PHONY: help demo test test-network test-upgrade test-peers chaos losses check format deps lock clean bench-analysis bench-memory bench-sigma bench-history compiled test-compiled bench-compiled
 
 help:
 	@echo "make demo          three managers, agents, alerts, a failover: narrated, ends by itself"
 	@echo "make demo KEEP=1   the same, and stays up to be explored"
 	@echo "make test          all tests"
+	@echo "make test-network  clusters with a network namespace for each host, behind real nginx and HAProxy (as root)"
 	@echo "make test-peers    the outputs against a real OpenSearch and Kafka, and files against their real readers; needs Java 17, Maven and micromamba"
 	@echo "make test-upgrade  three nodes of the previous release are upgraded, and one goes back; needs the git history"
 	@echo "make chaos         thousands of simulated clusters, then a real one under every fault: a table of outages"
@@ -44,7 +45,11 @@ demo: .venv/.installed
 
 test: .venv/.installed
 	@scripts/debian-packages --if-root
-	@$(PYTHON) -m pytest -n 4 --dist loadgroup --no-loadscope-reorder
+	@$(PYTHON) -m pytest -n 4 --dist loadgroup --no-loadscope-reorder --ignore tests/network
+
+test-network: .venv/.installed
+	@scripts/debian-packages
+	@$(PYTHON) -m pytest -n 5 --dist worksteal tests/network
 
 test-peers: .venv/.installed
 	@GARRISON_JAVA_PEERS=1 $(PYTHON) -m pytest -rs --timeout 1800 tests/outputs/java tests/consumers

@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from tests.chaos.hosts import end
 from tests.chaos.stage import Machine, Stage
+from tests.network.hosts import end
 
 
 @dataclass

@@ -10,10 +10,10 @@ from pathlib import Path
 
 from tests.chaos import report
 from tests.chaos.faults import FAULTS, FaultRecord, why_not
-from tests.chaos.hosts import Loopback, Namespaces, why_no_namespaces
 from tests.chaos.report import Lines
 from tests.chaos.stage import Stage, archived, client_keys
 from tests.chaos.traffic import Traffic
+from tests.network.hosts import Loopback, Namespaces, why_no_namespaces
 
 WELL_WITHIN_S = 120.0
 ARRIVED_WITHIN_S = 120.0

@@ -16,7 +16,7 @@ from typing import Any
 
 from garrison.cluster.control.client import exchange
 from garrison.ground.errors import GarrisonError
-from tests.chaos.hosts import Disk, Loopback, Namespaces, end, must
+from tests.network.hosts import Disk, Loopback, Namespaces, end, must
 from tests.support.ports import free_ports
 
 KEY = "0123456789abcdef0123456789abcdef"

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from tests.chaos.faults import SHORT
-from tests.chaos.hosts import Namespaces, why_no_namespaces
 from tests.chaos.play import play
+from tests.network.hosts import Namespaces, why_no_namespaces
 
 
 @pytest.mark.slow

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from garrison.ground.errors import GarrisonError
-from tests.chaos.hosts import end
 from tests.chaos.stage import Stage
+from tests.network.hosts import end
 
 LINE_EVERY_S = 0.05
 LOOK_EVERY_S = 0.1

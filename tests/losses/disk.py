@@ -16,7 +16,7 @@ import struct
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.chaos.hosts import must, run
+from tests.network.hosts import must, run
 
 FREEZE, THAW, SHUT_DOWN = 0xC0045877, 0xC0045878, 0x8004587D
 SIZE_MB = 1024

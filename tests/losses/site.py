@@ -17,9 +17,9 @@ from typing import Any
 
 from garrison.cluster.control.client import exchange
 from garrison.ground.errors import GarrisonError
-from tests.chaos.hosts import Loopback, end, must
 from tests.chaos.stage import GARRISON, KEY, Machine, end_engine
 from tests.losses.disk import LoopDisk
+from tests.network.hosts import Loopback, end, must
 from tests.support.ports import free_ports
 
 AGENTS = 5

@@ -1,7 +1,7 @@
 """A cable that is slow or loses frames, for kernels without netem: frames go from one interface to another, late or not.
 
-    python -m tests.chaos.slow_link A B DELAY_S LOSS     relays both ways until it is ended; says `ready` first
-    python -m tests.chaos.slow_link --plain ETH          checksums and segments of ETH are made before the cable, not by it
+    python -m tests.network.slow_link A B DELAY_S LOSS     relays both ways until it is ended; says `ready` first
+    python -m tests.network.slow_link --plain ETH          checksums and segments of ETH are made before the cable, not by it
 
 Each direction has the whole delay. Needs the right to open packet sockets.
 """

@@ -10,7 +10,9 @@ and removes them.
 from __future__ import annotations
 
 import contextlib
+import itertools
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -18,7 +20,9 @@ import time
 from pathlib import Path
 from typing import Any
 
-PREFIX_LENGTH = 24
+HOST_FILES = Path("/etc/netns")
+"""`ip netns exec NAME` shows the files of `NAME/` in place of those in `/etc`."""
+_networks = itertools.count()
 
 
 def run(*words: str) -> subprocess.CompletedProcess[str]:
@@ -55,10 +59,9 @@ class Namespaces:
     can_cut = True
 
     def __init__(self) -> None:
-        self._stem = f"gc{os.getpid()}-"
-        self._names: list[str] = []
+        self._stem = f"gc{os.getpid()}.{next(_networks)}-"
         self._ports: dict[str, str] = {}
-        self._relays: list[subprocess.Popen[bytes]] = []
+        self._relays: dict[str, subprocess.Popen[bytes]] = {}
         self._switch = self._stem + "sw"
         self._made: list[str] = []
         self._make(self._switch)
@@ -77,23 +80,40 @@ class Namespaces:
     def _in_switch(self, *words: str) -> list[str]:
         return ["ip", "netns", "exec", self._switch, *words]
 
-    def add(self, name: str) -> str:
-        """Add a host and return its address."""
-        number = len(self._names) + 1
-        address, namespace, port = f"10.77.0.{number}", self._stem + name, f"p{number}"
+    def add(self, name: str, *addresses: str) -> str:
+        """Add a host and return its first address; without `addresses`, the Nth host gets 192.0.2.N."""
+        number = len(self._ports) + 1
+        namespace, port = self._stem + name, f"p{number}"
+        addresses = addresses or (f"192.0.2.{number}",)
         self._make(namespace)
-        self._names.append(name)
         self._ports[name] = port
+        (HOST_FILES / namespace).mkdir(parents=True, exist_ok=True)
+        (HOST_FILES / namespace / "resolv.conf").write_text("nameserver 127.0.0.1\n")
+        self.set_names(name)
         must(
             "ip", "-n", self._switch, "link", "add", "name", port, "type", "veth",
             "peer", "name", "eth0", "netns", namespace,
         )  # fmt: skip
-        must("ip", "-n", namespace, "addr", "add", f"{address}/{PREFIX_LENGTH}", "dev", "eth0")
+        self.set_addresses(name, *addresses)
         must("ip", "-n", namespace, "link", "set", "eth0", "up")
         must("ip", "-n", self._switch, "link", "set", port, "master", "br0", "up")
-        if not self.has_netem:
-            must(*self.words(name, sys.executable, "-m", "tests.chaos.slow_link", "--plain", "eth0"))
-        return address
+        return addresses[0]
+
+    def set_addresses(self, name: str, *addresses: str) -> None:
+        """Replace the host's addresses. Each lies in a /24, or in a /64 for IPv6."""
+        must("ip", "-n", self._stem + name, "addr", "flush", "dev", "eth0", "scope", "global")
+        for address in addresses:
+            form = [f"{address}/64", "nodad"] if ":" in address else [f"{address}/24"]
+            must("ip", "-n", self._stem + name, "addr", "add", "dev", "eth0", *form)
+
+    def set_names(self, name: str, *lines: str) -> None:
+        """Replace the host's `/etc/hosts`, also for running processes. A line is `ADDRESS NAME`."""
+        text = "\n".join(["127.0.0.1 localhost", *lines, ""])
+        (HOST_FILES / (self._stem + name) / "hosts").write_text(text)
+
+    def pids(self, name: str) -> list[int]:
+        """The processes that run on the host."""
+        return [int(word) for word in run("ip", "netns", "pids", self._stem + name).stdout.split()]
 
     def words(self, name: str, *words: str) -> list[str]:
         """The command as it runs on that host. `ip netns exec` becomes the command: its id is the process's own."""
@@ -115,23 +135,51 @@ class Namespaces:
         """Disconnect or reconnect the host's network interface."""
         must("ip", "-n", self._switch, "link", "set", self._ports[name], "up" if is_in else "down")
 
+    def drop(self, name: str, match: str) -> None:
+        """Drop the packets that arrive at the host and fit an nftables `match`, such as `tcp dport 1517`."""
+        chain = "add chain inet faults input { type filter hook input priority 0; }"
+        rules = f"add table inet faults; {chain}; add rule inet faults input {match} drop"
+        must(*self.words(name, "nft", rules))
+
+    def stop_dropping(self, name: str) -> None:
+        """Undo every `drop` of the host."""
+        must(*self.words(name, "nft", "delete table inet faults"))
+
+    def limit_rate(self, name: str, rate: str, *, both_ways: bool = False) -> None:
+        """Limit the link towards the host to a `rate` of tc, such as `2mbit`, with a queue of 200 ms."""
+        shape = ("root", "tbf", "rate", rate, "burst", "16kb", "latency", "200ms")
+        must(*self._in_switch("tc", "qdisc", "replace", "dev", self._ports[name], *shape))
+        if both_ways:
+            must(*self.words(name, "tc", "qdisc", "replace", "dev", "eth0", *shape))
+
+    def lift_rate_limit(self, name: str) -> None:
+        """Undo `limit_rate`."""
+        run(*self._in_switch("tc", "qdisc", "del", "dev", self._ports[name], "root"))
+        run(*self.words(name, "tc", "qdisc", "del", "dev", "eth0", "root"))
+
+    def received_bytes(self, name: str) -> int:
+        """The bytes that the host has received since it was added."""
+        return int(must(*self.words(name, "cat", "/sys/class/net/eth0/statistics/rx_bytes")))
+
     def impair(self, name: str, delay_s: float, loss: float) -> None:
-        """Delay or drop the host's packets until `repair`, with netem or with our own relay."""
+        """Delay or drop the host's packets until `repair`, with netem or with our own relay. Add all hosts first."""
         port = self._ports[name]
         if self.has_netem:
             shape = ["delay", f"{delay_s * 1000:.0f}ms"] if delay_s else []
             shape += ["loss", f"{loss:.1%}"] if loss else []
             must(*self._in_switch("tc", "qdisc", "replace", "dev", port, "root", "netem", *shape))
             return
+        for host in self._ports:
+            must(*self.words(host, sys.executable, "-m", "tests.network.slow_link", "--plain", "eth0"))
         near, far = f"{port}n", f"{port}f"
         must("ip", "-n", self._switch, "link", "add", "name", near, "type", "veth", "peer", "name", far)
         must("ip", "-n", self._switch, "link", "set", port, "nomaster")
         must("ip", "-n", self._switch, "link", "set", near, "up")
         must("ip", "-n", self._switch, "link", "set", far, "master", "br0", "up")
-        relay = [sys.executable, "-m", "tests.chaos.slow_link", port, near, str(delay_s), str(loss)]
+        relay = [sys.executable, "-m", "tests.network.slow_link", port, near, str(delay_s), str(loss)]
         process = subprocess.Popen(self._in_switch(*relay), stdout=subprocess.PIPE)
         assert process.stdout is not None
-        self._relays.append(process)
+        self._relays[name] = process
         process.stdout.readline()
 
     def repair(self, name: str) -> None:
@@ -140,16 +188,15 @@ class Namespaces:
         if self.has_netem:
             run(*self._in_switch("tc", "qdisc", "del", "dev", port, "root"))
             return
-        for process in self._relays:
-            end(process)
-        self._relays.clear()
+        if name in self._relays:
+            end(self._relays.pop(name))
         if not run("ip", "-n", self._switch, "link", "show", f"{port}n").returncode:
             must("ip", "-n", self._switch, "link", "del", f"{port}n")
         must("ip", "-n", self._switch, "link", "set", port, "master", "br0", "up")
 
     def close(self) -> None:
         """End the processes of this run and remove its namespaces."""
-        for process in self._relays:
+        for process in self._relays.values():
             end(process)
         for namespace in self._made:
             for word in run("ip", "netns", "pids", namespace).stdout.split():
@@ -157,6 +204,7 @@ class Namespaces:
                     os.kill(int(word), signal.SIGKILL)
         for namespace in reversed(self._made):
             run("ip", "netns", "del", namespace)
+            shutil.rmtree(HOST_FILES / namespace, ignore_errors=True)
 
 
 class Loopback:

@@ -1,0 +1,1 @@
+"""Clusters on real networks: every host has a network namespace. `make test-network` runs these tests."""
