@@ -18,11 +18,12 @@ from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.ground.limits.budget import Budget
 from garrison.ground.tasks import Stop, start
 from garrison.registry.model import Agent
-from garrison.wire import agent_message
+from garrison.wire import agent_message, node_probe
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.peers.stock_agent import StockAgent
 from tests.support.ports import free_port
 
+CLUSTER_KEY = "k" * 32
 WEB = Agent(id="001", name="web01", ip="any", key="a" * 64, groups=("web",))
 DB = Agent(id="002", name="db01", ip="any", key="b" * 64)
 BY_ADDRESS = Agent(id="003", name="fixed", ip="127.0.0.1", key="c" * 64, groups=("web",))
@@ -72,11 +73,15 @@ class Node:
             keys=self, bundles=self, statuses=self, cluster=self, events=self,
             clock=self.clock, entropy=SeededEntropy(), counter_file=tmp_path / "rids/sender_counter",
             journal=journal, after_written=self.unwritten.append, node_budget=node_budget or Budget(),
+            answer_probe=self.answer_probe,
         )  # fmt: skip
         usual = InternalOptions(
             remoted_response_timeout_s=5, garrison_admit_per_s=0, garrison_agent_kb_per_s=0
         )
         self.server = AgentServer(self.config, options or usual, deps)
+
+    async def answer_probe(self, probe: bytes) -> bytes:
+        return node_probe.encode_answer(probe, CLUSTER_KEY, "node01", bytes(node_probe.NONCE_BYTES))
 
     def agent(self, identity: str) -> Agent | None:
         return self.known.get(identity)

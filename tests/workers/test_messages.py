@@ -59,6 +59,7 @@ SAMPLES: dict[Any, list[m.Message]] = {
         m.AskChild(1, m.LookUpAgent("001", None)),
         m.AskChild(2, m.Claim("001")),
         m.AskChild(3, m.MayTake("001")),
+        m.AskChild(3, m.AskProbeAnswer(b"#ping ")),
         m.AskChild(4, m.AssignDefaultGroup("001")),
         m.AskChild(5, m.ReadBundle(("web",), "md5", 0)),
         m.ChildAnswer(6, m.CountedTraffic(m.AgentTraffic(event=3))),

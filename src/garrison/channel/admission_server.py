@@ -198,6 +198,14 @@ class AgentAdmission:
         self._unfinished += 1
         self._task_set.start(run(), name=name)
 
+    def answer_probe(self, peer: Peer, probe: bytes) -> None:
+        """Sends the node's answer to a probe."""
+
+        async def answer() -> None:
+            peer.send_clear(await self._deps.answer_probe(probe))
+
+        self._answer_later(peer, answer(), "probe")
+
     def find(self, peer: Peer, wanted: FindAgent) -> list[Effect]:
         """Finds the agent in memory, or asks the cluster for it."""
         keys = self._deps.keys

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Annotated, Protocol
@@ -16,6 +16,7 @@ from garrison.ground.entropy import Entropy
 from garrison.ground.limits.budget import Budget
 from garrison.ground.questions import Count
 from garrison.registry.model import Agent
+from garrison.wire.agent_message import PONG
 from garrison.wire.counters import Counters
 from garrison.wire.keepalive import Keepalive
 
@@ -161,6 +162,10 @@ class EventSink(Protocol):
         ...
 
 
+async def _plain_pong(probe: bytes) -> bytes:
+    return PONG
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AgentServerDependencies:
     """The parts of a node that its `AgentServer` uses."""
@@ -186,3 +191,6 @@ class AgentServerDependencies:
 
     node_budget: Budget = field(default_factory=Budget)
     """This server's part of `<limits><eps>`."""
+
+    answer_probe: Callable[[bytes], Awaitable[bytes]] = _plain_pong
+    """See `wire.node_probe.encode_answer`."""

@@ -171,6 +171,8 @@ class SessionDriver:
                 peer.send(message)
             case effects_of.SendClear(data=data):
                 peer.send_clear(data)
+            case effects_of.AnswerProbe(probe=probe):
+                self.admission.answer_probe(peer, probe)
             case effects_of.FindAgent():
                 return self.admission.find(peer, effect)
             case effects_of.ChallengeAgent():

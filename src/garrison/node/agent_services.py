@@ -13,6 +13,7 @@ from garrison.cluster.control.master_proxy import MasterProxy
 from garrison.enrollment.server import MAX_CLIENTS, MAX_SILENT, EnrollmentDependencies, EnrollmentServer
 from garrison.node.engine_connection import secure_remote
 from garrison.pipeline.event_counts_store import FIRST_ACCEPTOR, SERVER
+from garrison.wire import node_probe
 from garrison.workers.acceptor.client import AcceptorPool
 
 if TYPE_CHECKING:
@@ -38,6 +39,7 @@ def make_agent_server(node: Node) -> AgentServer | AcceptorPool | None:
         journal=node.event_journals.agents,
         after_written=pipeline.after_written,
         node_budget=node.event_budget,
+        answer_probe=partial(_answer_probe, node),
     )
     options = replace(node.config.internal, garrison_max_agents=node.plan.max_agents)
     if not node.plan.acceptors:
@@ -54,6 +56,11 @@ def make_agent_server(node: Node) -> AgentServer | AcceptorPool | None:
         recover=node.event_journals.recover,
         eps=node.config.global_.eps,
     )
+
+
+async def _answer_probe(node: Node, probe: bytes) -> bytes:
+    nonce = node.entropy.bytes(node_probe.NONCE_BYTES)
+    return node_probe.encode_answer(probe, node.cluster_keys.key(), node.node_name, nonce)
 
 
 def make_enrollment(node: Node, master: MasterProxy | None) -> EnrollmentServer | None:

@@ -106,6 +106,7 @@ class ByAddress:
     rest: bytes
 
 
+PING: Final = b"#ping"
 PONG: Final = b"#pong"
 
 
@@ -117,7 +118,7 @@ def classify(envelope: bytes) -> ClearPing | ById | ByAddress:
         if not digits.isdigit():
             raise OpenFailure(1403, "id prefix has no end")
         return ById(digits.decode("ascii"), envelope[end + 1 :])
-    if envelope[:5] == b"#ping":
+    if envelope[:5] == PING:
         return ClearPing()
     return ByAddress(envelope)
 

@@ -73,6 +73,12 @@ class MayTake(Message, frozen=True):
     identity: Id
 
 
+class AskProbeAnswer(Message, frozen=True):
+    """Ask for the node's answer to a probe, because only the hub has the cluster's key. Answer: bytes."""
+
+    probe: bytes
+
+
 class AssignDefaultGroup(Message, frozen=True):
     """Put the agent into `default` unless it has a group. Answer: True."""
 
@@ -390,6 +396,7 @@ Question = (
     LookUpAgent
     | Claim
     | MayTake
+    | AskProbeAnswer
     | AssignDefaultGroup
     | ReadBundle
     | Release

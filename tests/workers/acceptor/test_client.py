@@ -19,6 +19,7 @@ import pytest
 
 from garrison.analysis.event import Arrival
 from garrison.channel.ports import AgentServerDependencies
+from garrison.channel.probe_client import probe_node
 from garrison.config.home import Home
 from garrison.config.model import InternalOptions
 from garrison.ground.clock import SystemClock
@@ -33,7 +34,7 @@ from garrison.wire.merged import encode_bundle
 from garrison.workers import supervisor as child_serve
 from garrison.workers.acceptor.client import AcceptorPool
 from garrison.workers.messages import ReadLastCounters
-from tests.channel.lab import LATE, WEB, Bundle, Node, UdpAgent
+from tests.channel.lab import CLUSTER_KEY, LATE, WEB, Bundle, Node, UdpAgent
 from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 
@@ -52,7 +53,7 @@ class Hub(Node):
         deps = AgentServerDependencies(
             keys=self, bundles=self, statuses=self, cluster=self, events=self,
             clock=SystemClock(), entropy=SystemEntropy(), counter_file=Home(tmp_path).sender_counter,
-            after_written=lambda callback: callback(),
+            after_written=lambda callback: callback(), answer_probe=self.answer_probe,
         )  # fmt: skip
         usual = InternalOptions(
             garrison_admit_per_s=0, garrison_event_journal=2, remoted_response_timeout_s=60
@@ -130,6 +131,7 @@ def test_a_whole_session(tmp_path: Path) -> None:
     async def play(hub: Hub) -> None:
         content = encode_bundle("web", [("agent.conf", b"<agent_config/>"), ("big", os.urandom(700_000))])
         hub.bundles[("web",)] = Bundle(content)
+        assert await probe_node("127.0.0.1", hub.port, CLUSTER_KEY, 60) == "node01"
         agent = await hub.connect(WEB)
         agent.keepalive()
         assert await agent.receive() == control.ACK

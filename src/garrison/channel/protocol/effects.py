@@ -64,6 +64,13 @@ class SendClear:
 
 
 @dataclass(frozen=True, slots=True)
+class AnswerProbe:
+    """Send this node's answer to a probe; see `wire.node_probe`."""
+
+    probe: bytes
+
+
+@dataclass(frozen=True, slots=True)
 class KeepaliveReceived:
     """Answer and report a keepalive. A keepalive with the same text as the last one is the same object."""
 
@@ -143,6 +150,7 @@ Effect = (
     | AdmitAgent
     | SendMessage
     | SendClear
+    | AnswerProbe
     | KeepaliveReceived
     | RefusedVersion
     | AgentEnded

@@ -24,6 +24,7 @@ from garrison.channel.protocol.effects import (
     AdmitAgent,
     AgentEnded,
     Answered,
+    AnswerProbe,
     Bind,
     ChallengeAgent,
     ChannelLogLine,
@@ -38,7 +39,7 @@ from garrison.channel.protocol.effects import (
 from garrison.channel.protocol.foreign_protocols import hint
 from garrison.channel.protocol.message_reader import MessageReader, Rules
 from garrison.registry.model import Agent
-from garrison.wire import agent_message, control, counters
+from garrison.wire import agent_message, control, counters, node_probe
 from garrison.wire.address import covers
 from garrison.wire.agent_frame import FrameReader, FrameTooBig
 from garrison.wire.agent_message import ById, ChannelKey, CipherMethod, ClearPing, OpenedMessage, OpenFailure
@@ -103,6 +104,8 @@ class ChannelSession:
     _is_doomed: bool = field(default=False, init=False)
     """A frame was too big: the connection ends after the messages before it."""
     _foreign: str = field(default="", init=False)
+    _was_probed: bool = field(default=False, init=False)
+    """Further probes of this connection count as plain pings, because each answer costs the node a task."""
 
     def __post_init__(self) -> None:
         self.messages = MessageReader(self._rules)
@@ -310,7 +313,10 @@ class ChannelSession:
         except OpenFailure:
             return self._end(refusals.malformed("(unknown)", self._source))
         if isinstance(found, ClearPing):
-            return [SendClear(agent_message.PONG)]
+            if self._was_probed or not node_probe.is_probe(envelope):
+                return [SendClear(agent_message.PONG)]
+            self._was_probed = True
+            return [AnswerProbe(envelope)]
         agent = self.agent
         if agent is not None and (not isinstance(found, ById) or found.id == agent.id):
             return self._read_agent_envelope(agent, envelope, now, at)

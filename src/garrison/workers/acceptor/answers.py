@@ -14,6 +14,7 @@ from garrison.workers.acceptor.claims import AcceptorClaims
 from garrison.workers.acceptor.handle import AcceptorHandle
 from garrison.workers.messages import (
     AgentChanged,
+    AskProbeAnswer,
     AssignDefaultGroup,
     BundleChanged,
     Claim,
@@ -67,6 +68,8 @@ class AcceptorAnswers:
                 return await self._claim(acceptor, identity)
             case MayTake(identity=identity):
                 return await self._deps.cluster.may_take(identity)
+            case AskProbeAnswer(probe=probe):
+                return await self._deps.answer_probe(probe)
             case AssignDefaultGroup(identity=identity):
                 await self._deps.cluster.assign_default_group(identity)
                 return True

@@ -25,6 +25,7 @@ from garrison.workers.messages import (
     AgentLost,
     AgentStarted,
     AgentStopped,
+    AskProbeAnswer,
     AssignDefaultGroup,
     Claim,
     Claimed,
@@ -203,6 +204,12 @@ class HubPorts:
 
     async def assign_default_group(self, identity: str) -> None:
         await self._link.ask(AssignDefaultGroup(identity))
+
+    async def answer_probe(self, probe: bytes) -> bytes:
+        answer = await self._link.ask(AskProbeAnswer(probe))
+        if not isinstance(answer, bytes):
+            raise PeerError("the hub's answer has the wrong type")
+        return answer
 
     async def claim(self, identity: str) -> str | None:
         try:

@@ -85,6 +85,7 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
             claims=self._ports,
             count=partial(EventCounts(home.root).note, FIRST_ACCEPTOR + begin.number),
             journal=journal,
+            answer_probe=self._ports.answer_probe,
             node_budget=node_budget(begin.eps, begin.acceptors),
             after_written=lambda callback: self._written.after(self.outlet.offered, callback),
         )

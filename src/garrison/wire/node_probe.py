@@ -1,0 +1,65 @@
+"""The probe that asks for the name of the node behind an agents' port, and its answer. Pure.
+
+    probe     "#ping " | nonce | tag
+    answer    "#pong " | nonce | the node's name, encrypted | tag
+
+Both are envelopes of the agent channel over TCP, sealed by ChaCha20-Poly1305 with a key from the cluster's key. The tag
+of the answer also covers the probe. A peer without the key, or with another one, answers a plain `#pong`, as to every
+ping. A recorded probe shows no name either, because the answer is encrypted.
+"""
+
+from __future__ import annotations
+
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
+from cryptography.hazmat.primitives.kdf.hkdf import HKDF
+
+from garrison.ground.errors import PeerError
+from garrison.wire.agent_message import PING, PONG
+
+NONCE_BYTES = 12
+
+_PROBE, _ANSWER = PING + b" ", PONG + b" "
+_TAG_BYTES = 16
+
+
+def is_probe(envelope: bytes) -> bool:
+    """True for an envelope with the form of a probe, whatever its key."""
+    return len(envelope) == len(_PROBE) + NONCE_BYTES + _TAG_BYTES and envelope.startswith(_PROBE)
+
+
+def encode_probe(cluster_key: str, nonce: bytes) -> bytes:
+    """The probe. `nonce` has `NONCE_BYTES` random bytes."""
+    return _PROBE + nonce + _cipher(cluster_key).encrypt(nonce, b"", _PROBE)
+
+
+def encode_answer(probe: bytes, cluster_key: str, node_name: str, nonce: bytes) -> bytes:
+    """The answer with the node's name; a plain `#pong` when the probe has another key, or `cluster_key` is empty."""
+    if not cluster_key or _open(cluster_key, probe.removeprefix(_PROBE), _PROBE) is None:
+        return PONG
+    return _ANSWER + nonce + _cipher(cluster_key).encrypt(nonce, node_name.encode(), probe)
+
+
+def decode_answer(answer: bytes, probe: bytes, cluster_key: str) -> str | None:
+    """The node's name; None for a plain `#pong`. `PeerError` for anything else."""
+    if answer == PONG:
+        return None
+    name = _open(cluster_key, answer.removeprefix(_ANSWER), probe)
+    if name is None:
+        raise PeerError("the answer is not that of an agents' port")
+    return name.decode(errors="replace")
+
+
+def _cipher(cluster_key: str) -> ChaCha20Poly1305:
+    derivation = HKDF(algorithm=hashes.SHA256(), length=32, salt=b"garrison node probe 1", info=b"")
+    return ChaCha20Poly1305(derivation.derive(cluster_key.encode()))
+
+
+def _open(cluster_key: str, sealed: bytes, covered: bytes) -> bytes | None:
+    if len(sealed) < NONCE_BYTES + _TAG_BYTES:
+        return None
+    try:
+        return _cipher(cluster_key).decrypt(sealed[:NONCE_BYTES], sealed[NONCE_BYTES:], covered)
+    except InvalidTag:
+        return None
