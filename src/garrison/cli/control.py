@@ -382,6 +382,8 @@ class _StartWatch:
                 f"{status.refusal}. The node keeps trying: restart it after the correction" if lasts else None
             )
         if status.ready:
+            for notice in status.notices:
+                self._print_line(f"Notice: {notice}")
             return ""
         waited_s = now - self._answered_at
         if text := missing_members_text(status.awaits, waited_s):

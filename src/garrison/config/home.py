@@ -86,6 +86,10 @@ class Home:
     output_state = _HomePath("queue/outputs")
     drain_mark = _HomePath("queue/drained.json")
     known_nodes = _HomePath("queue/known_nodes.json")
+    origin = _HomePath("queue/origin.json")
+    """The cluster that this node's copies came from."""
+    former = _HomePath("queue/former")
+    """The data of clusters that this node has left, one folder for each."""
     agents_timestamp = _HomePath("queue/agents-timestamp")
     registry_view = _HomePath("queue/registry.json")
     takeover = _HomePath("queue/takeover")

@@ -21,6 +21,8 @@ from garrison.cluster.control.master_proxy import MasterProxy
 from garrison.cluster.control.server import ControlServer
 from garrison.cluster.drain.serve import Draining
 from garrison.cluster.drain.store import DrainMarks
+from garrison.cluster.joining.origin_store import load_origin
+from garrison.cluster.joining.serve import Joining
 from garrison.cluster.journal.commands import JournalCommands
 from garrison.cluster.journal.store import Journal
 from garrison.cluster.keys.cluster_keys import ClusterKeys
@@ -28,6 +30,7 @@ from garrison.cluster.keys.placement_load import Placement, placement_of
 from garrison.cluster.members.own_name_serve import OwnAddressWatch
 from garrison.cluster.members.serve import Membership
 from garrison.cluster.recovery.backup_commands import BackupCommands
+from garrison.cluster.recovery.commands import RecoveryCommands
 from garrison.cluster.settings.serve import PushedConfig
 from garrison.cluster.status.agent_watch_serve import AgentWatch
 from garrison.cluster.status.known_nodes_store import KnownNodes
@@ -56,7 +59,7 @@ from garrison.node.agent_coordinator import AgentCoordinator
 from garrison.node.agent_services import make_agent_server, make_enrollment
 from garrison.node.analysis import Analysis, context_of
 from garrison.node.api import make_api
-from garrison.node.command_sets import command_dependencies, make_command_sets
+from garrison.node.command_sets import command_dependencies, make_command_sets, make_recovery
 from garrison.node.config_load import ConfigReload, read_ruleset
 from garrison.node.duties import SupervisedParts
 from garrison.node.engine_connection import make_engine, make_link
@@ -146,6 +149,7 @@ class Node:
         self.duties = SupervisedParts(clock)
         self.loaded = loaded
         self.instance = entropy.bytes(8).hex()
+        self.origin = load_origin(home)  # before the parts, which overwrite the certificates
         self.building: list[str] = []
         build_all(self)
         self._connect_parts()
@@ -218,6 +222,7 @@ class Node:
     draining: LazyPart[Draining] = LazyPart(cluster_duties.make_draining)
     membership: LazyPart[Membership] = LazyPart(cluster_duties.make_membership)
     own_name: LazyPart[OwnAddressWatch | None] = LazyPart(cluster_duties.make_own_name)
+    joining: LazyPart[Joining] = LazyPart(cluster_duties.make_joining)
     balancer: LazyPart[Balancer] = LazyPart(cluster_duties.make_balancer)
     group_faults: LazyPart[GroupFaults] = LazyPart(lambda node: GroupFaults(node.home, node.lease.is_held))
     load: LazyPart[LoadReport] = LazyPart(cluster_duties.make_load_report)
@@ -236,6 +241,7 @@ class Node:
     backup: LazyPart[BackupCommands] = LazyPart(
         lambda node: BackupCommands(node.command_deps, node.clock, may_write=not node.is_restricted)
     )
+    recovery: LazyPart[RecoveryCommands] = LazyPart(make_recovery)
     outputs: LazyPart[OutputSet] = LazyPart(
         lambda node: OutputSet(
             node.home, node.node_name, node.host_name, node.clock, node.entropy, state_sources(node)

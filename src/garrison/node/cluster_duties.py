@@ -13,6 +13,10 @@ from garrison.cluster.balance.load_serve import LoadReport
 from garrison.cluster.balance.serve import Balancer, BalancerDependencies
 from garrison.cluster.drain.commands import neighbors
 from garrison.cluster.drain.serve import Draining
+from garrison.cluster.joining.origin_store import set_foreign_engine_aside
+from garrison.cluster.joining.plan import Place
+from garrison.cluster.joining.rename_serve import Renaming
+from garrison.cluster.joining.serve import Joining, JoiningDependencies
 from garrison.cluster.members.own_name_serve import OwnAddressWatch
 from garrison.cluster.members.serve import Membership, MembershipDependencies, store_nodes
 from garrison.cluster.status.agent_watch_serve import AgentWatch
@@ -21,6 +25,7 @@ from garrison.config.sections.cluster import EVERYWHERE
 from garrison.fabric.engine.conf import replicas
 from garrison.fabric.engine.process_serve import own_member
 from garrison.fabric.peers_client import EnginePeers
+from garrison.node.engine_connection import make_link
 
 if TYPE_CHECKING:
     from garrison.node.assemble import Node
@@ -98,6 +103,48 @@ def make_own_name(node: Node) -> OwnAddressWatch | None:
         return None
     find = partial(own_member, placement.members, bind_address)
     return OwnAddressWatch(placement.members, find, node.clock, node.restart)
+
+
+def make_joining(node: Node) -> Joining:
+    """Return the part that admits the node's connection, unless its copies belong to another cluster."""
+
+    def place() -> Place:
+        members = node.membership.current()
+        return Place(
+            node_name=node.node_name,
+            members=members,
+            own=node.placement.own if node.placement.own in members else None,
+            authorities=node.cluster_keys.credentials.authority_digests,
+        )
+
+    def is_following() -> bool:
+        has_data = node.registry.caught_up.is_set() and node.known_nodes.is_caught_up and node.pushed.is_known
+        has_master = node.link.is_connected() and node.lease.holder() is not None
+        return has_data and has_master and not (node.registry.alarm() or node.shared.alarm())
+
+    def has_other_nodes() -> bool:
+        nodes = (*node.known_nodes.all().values(), *node.presence.nodes())
+        return any(not other.is_member or other.address != node.placement.address for other in nodes)
+
+    deps = JoiningDependencies(
+        link=node.link,
+        make_link=lambda: make_link(
+            node.config, node.placement, node.cluster_keys.credentials, node.clock, node.entropy
+        ),
+        place=place,
+        has_other_nodes=has_other_nodes,
+        is_following=is_following,
+        restore_own=lambda: node.recovery.restore_own(),
+        rename=Renaming(node.presence, node.known_nodes, node.drains, node.pushed, node.clock).step,
+        restart=node.restart,
+    )
+    is_candidate = node.config.cluster.node_type == "master"
+    origin = node.origin
+    if origin is not None and node.is_restricted:  # it may not write the entries of its former name
+        origin = replace(origin, place=replace(origin.place, node_name=node.node_name))
+    if origin is not None:
+        origin = set_foreign_engine_aside(node.home, origin, place())
+    return Joining(node.home, origin, deps, node.clock, is_candidate=is_candidate)
 
 
 def make_balancer(node: Node) -> Balancer:

@@ -73,14 +73,19 @@ def make_command_sets(node: Node, deps: CommandDependencies) -> tuple[object, ..
         DriftCommands(deps, node.pushed, entropy, node.config_reload.unapplied),
         StatusCommands(deps, clock, node.status.report),
         MemberCommands(deps, node.membership),
-        RecoveryCommands(
-            deps,
-            node.pushed,
-            node.restricted_nodes,
-            clock,
-            entropy,
-            lambda: node.api.store if node.api is not None else None,
-            may_write=not node.is_restricted,
-        ),
+        node.recovery,
         RotationCommands(deps, node.cluster_keys, node.restricted_nodes, clock, entropy),
+    )
+
+
+def make_recovery(node: Node) -> RecoveryCommands:
+    """Return the commands that restore an engine."""
+    return RecoveryCommands(
+        node.command_deps,
+        node.pushed,
+        node.restricted_nodes,
+        node.clock,
+        node.entropy,
+        lambda: node.api.store if node.api is not None else None,
+        may_write=not node.is_restricted,
     )

@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Protocol
 
+from garrison.cluster.joining.origin_store import finish_leaving
 from garrison.config.home import Home
 from garrison.config.load import load_manager
 from garrison.config.memory_names_store import renew_memory_names
@@ -60,8 +61,9 @@ class NodePart(Protocol):
 async def serve(home: Home, clock: Clock, entropy: Entropy) -> int:
     """Run the node until it is stopped. Return the exit status: 0, RESTART, or 1 after a fault."""
     try:
-        loaded = load_manager(home)
         claim_formats(home)
+        finish_leaving(home)  # before the configuration, which includes the pushed one
+        loaded = load_manager(home)
         renew_memory_names(home, entropy)
         node = Node(home, loaded, clock, entropy)
     except GarrisonError as error:
@@ -152,11 +154,12 @@ async def _run_parts(node: Node, clock: Clock) -> None:
     engine, data, services = (_Level(name, node, failed) for name in ("engine", "data", "services"))
     if node.engine is not None:
         engine.vital(node.engine, "engine")
-    engine.vital(node.link, "link")
+    engine.vital(node.joining, "link")
     await node.outputs.use(node.config.outputs)  # before the first alert, so that a new output misses none
     stores = _start_stores(node, data, clock)
     ports = [services.vital(node.control, "control")]
     await _until_known(node, clock)
+    await node.joining.step()  # a renamed node that is drained keeps its port closed
     await node.backup.take_waiting(node.stop)
     if not node.stop.is_set():
         stores.append(data.keep(node.hosts.run, "host states"))
@@ -196,6 +199,7 @@ def _start_stores(node: Node, level: _Level, clock: Clock) -> list[asyncio.Task[
         level.keep(node.membership.run, "members"),
         level.keep(partial(node.analysis.ruleset_reloader.keep, clock), "memory"),
         level.keep(node.restricted_nodes.run, "identities"),
+        level.keep(node.joining.settle, "joining"),
     ]
     if node.gateway is not None:
         tasks.append(level.keep(node.gateway.run, "gateway"))
@@ -267,8 +271,10 @@ def starts_alone(has_view: bool, has_master: bool, waited_s: float) -> bool:
 
 
 async def _until_open(node: Node, clock: Clock) -> None:
+    """Wait for the ports, and until a new engine has this node's data. The node is ready then."""
+    deadline = clock.monotonic() + READY_WITHIN_S
     while not node.stop.is_set():
-        if node.status.is_open():
+        if node.status.is_open() and not (node.joining.is_founding and clock.monotonic() < deadline):
             node.is_ready = True
             gc.freeze()
             return

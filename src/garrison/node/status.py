@@ -133,6 +133,7 @@ class NodeStatus:
             closed="; ".join(status.closed),
             problems=tuple(status.problems),
             alarms=tuple(status.alarms),
+            notices=tuple(status.notices),
             outputs=tuple(status.outputs),
             alerts_since=int(node.history.since["alerts"]),
             events_since=int(node.history.since["events"]),
@@ -162,6 +163,7 @@ class NodeStatus:
                 *node.config_reload.not_honored(),
             ],
             alarms=alarms,
+            notices=node.joining.notices(),
             refusal=self.refusal(),
             agents=self._connected(),
             max_agents=agents.max_agents() if agents is not None else 0,
@@ -221,6 +223,7 @@ class NodeStatus:
             *(f"no agents are taken: {reason.value}" for reason in self._closed()),
             f"{waiting} agents wait for admission (garrison.admit_per_s)" if waiting else "",
             self.refusal(),
+            node.joining.problem,
             self._engine_problem(),
             node.enrollment.fault() if node.enrollment is not None else "",
             node.membership.fault(),
@@ -247,7 +250,7 @@ class NodeStatus:
         """Return why the cluster rejects this node. For a member with a wrong key, only its own engine knows it."""
         node = self._node
         if node.engine is None or node.lease.holder() or not (others := node.engine.foreign_members()):
-            return node.link.refusal
+            return node.joining.refusal()
         remedy = "<key> and <name> in <cluster> must be equal on all nodes"
         return f"this node and {', '.join(others)} reject each other: {remedy}"
 

@@ -346,6 +346,11 @@ class SecurityStore:
         """The reason why this node ignores the engine's data, and the remedy; empty when it does not."""
         return _LOST if self._is_lost else ""
 
+    async def is_in_engine(self) -> bool:
+        """True when the engine has users, and they continue this node's copy. False before that copy is loaded."""
+        bucket = await self._bucket()
+        return self.ready.is_set() and await bucket.get(DOCUMENT) is not None and await self._is_ours(bucket)
+
     async def restore(self) -> None:
         """Write this node's users, roles and key to the engine, so that all other nodes take them."""
         bucket, entry = await self._bucket(), await (await self._bucket()).get(KEYS)

@@ -11,9 +11,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from garrison.cli.backup.former_config import STOCK_FOLDERS, FormerConfig
+from garrison.config.home import Home
 from garrison.config.load import load_text
 from garrison.config.xml import decode_xml
 from garrison.ground.errors import ConfigError, StoreError, error_text
+from garrison.registry.keys_view import decode_view
 from garrison.registry.takeover_store import Takeover, keys_text
 from garrison.ruleset import FORMER_NAMES, NAMES
 from garrison.shared.local_store import LocalStore
@@ -93,10 +95,13 @@ def _stock_ruleset(source: Path, excluded: Container[str], own: Container[str]) 
 
 
 def groups_of_home(source: Path, keys: str) -> dict[str, list[str]]:
-    """Return the groups by agent id, from the database of 4.4 and later or from one file per agent.
+    """Return the groups by agent id, from a node's registry, the database of 4.4 and later, or one file per agent.
 
     Raises `StoreError`. Ids can be reused, so a database row is ignored if its name differs from `client.keys`.
     """
+    if (view_path := Home(source).registry_view).is_file():
+        view, _ = decode_view(view_path.read_bytes())
+        return {agent.id: list(agent.groups) for agent in view.agents if agent.groups and not agent.removed}
     database = source / "queue/db/global.db"
     if database.is_file():
         names = {entry.id.zfill(3): entry.name for entry in decode_key_file(keys).entries}

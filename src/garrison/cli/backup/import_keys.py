@@ -41,4 +41,9 @@ def run(arguments: argparse.Namespace) -> int:
     print(
         f"{done.agents} agents {word}, {done.present} were registered already, {len(done.left)} lines not imported."
     )
+    if done.left:
+        print(
+            "An agent keeps its id in its own key file, so an import cannot give it another one. "
+            "Let the agents of these lines enroll again."
+        )
     return 1 if done.left else 0

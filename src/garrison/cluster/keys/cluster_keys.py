@@ -25,6 +25,7 @@ from garrison.config.home import Home
 from garrison.fabric.identity.certificates import (
     Authorities,
     IdentityFiles,
+    certificate_digests,
     derive_authorities,
     issue_leaf,
     succession,
@@ -48,6 +49,8 @@ class Credentials:
     authorities: Authorities | None
     is_issued: bool
     """True for a worker's identity: the node reaches the engine through a gateway only."""
+    authority_digests: frozenset[str]
+    """Identify the cluster's key and name without revealing the key."""
 
 
 def is_key(text: str) -> bool:
@@ -183,7 +186,12 @@ class ClusterKeys:
         placement, folder = self._placement, self._home.engine / "tls"
         if (bundle := placement.bundle) is not None:
             files = write_identity(folder, bundle.authority_pem, bundle.issued_pem, bundle.leaf)
-            return Credentials(files=files, authorities=None, is_issued=bundle.is_issued)
+            return Credentials(
+                files=files,
+                authorities=None,
+                is_issued=bundle.is_issued,
+                authority_digests=certificate_digests(bundle.authority_pem),
+            )
         cluster = placement.cluster
         both = derive_authorities(self._key, cluster.name)
         nodes, issued = both.nodes.pem(), both.issued.pem()
@@ -197,7 +205,9 @@ class ClusterKeys:
                 shown = leaf.certificate_pem + succession(both.nodes, other.nodes)
                 leaf = replace(leaf, certificate_pem=shown)
         files = write_identity(folder, nodes, issued, leaf)
-        return Credentials(files=files, authorities=both, is_issued=False)
+        return Credentials(
+            files=files, authorities=both, is_issued=False, authority_digests=certificate_digests(nodes)
+        )
 
     def _write_conf(self, old: str, new: str) -> None:
         """Replace the key in `etc/ossec.conf` and nothing else."""

@@ -78,6 +78,8 @@ class OwnStatus(Struct, kw_only=True, frozen=True):
     forgotten: Mapping[str, int]
     processes: Sequence[ProcessStatus]
     outputs: Sequence[OutputStatus] = ()
+    notices: Sequence[str] = ()
+    """Facts that an operator should know, and that are no problems."""
     refusal: str = ""
     """The reason why the node cannot join its cluster, with the remedy."""
     lost: int

@@ -66,6 +66,8 @@ class Users(Protocol):
 
     def alarm(self) -> str: ...
 
+    async def is_in_engine(self) -> bool: ...
+
     async def restore(self) -> None: ...
 
     async def give_up(self) -> None: ...
@@ -113,6 +115,7 @@ class RecoveryCommands:
         self._restricted_nodes = restricted_nodes
         self._entropy = entropy
         self._may_write = may_write
+        self._restored: Snapshot | None = None
         self.steps: dict[DataStore, Callable[[_Recovery], Awaitable[None]]] = {
             AGENTS: self._recover_agents,
             FILES: self._recover_files,
@@ -126,15 +129,7 @@ class RecoveryCommands:
             raise Refused("This node has an issued identity: ask a node that holds the key", 4000)
         answers, silent = await self._snapshots()
         recovery = _Recovery(asked, list(answers.values()))
-        for store in STORES:
-            if store.is_recovered:
-                await self.steps[store](recovery)
-        if not asked.is_tried:  # last, because the nodes give up their copies now
-            for store, key in ((AGENTS, TABLE_KEY), (FILES, COMPLETE)):
-                if lost := lost_copies(store, recovery.snapshots):
-                    await renew_table(
-                        await self._deps.link.bucket(store.buckets[0]), key, lost, self._entropy
-                    )
+        await self._carry_out(recovery)
         return RecoveryOutcome(
             snapshots=recovery.snapshots,
             silent=sorted(silent),
@@ -146,6 +141,35 @@ class RecoveryCommands:
             pushed=max((snapshot.pushed for snapshot in recovery.snapshots), default=0),
             late=[] if asked.is_tried else await self._wait(),
         )
+
+    async def _carry_out(self, recovery: _Recovery) -> None:
+        for store in STORES:
+            if store.is_recovered:
+                await self.steps[store](recovery)
+        if not recovery.asked.is_tried:  # last, because the nodes give up their copies now
+            for store, key in ((AGENTS, TABLE_KEY), (FILES, COMPLETE)):
+                if lost := lost_copies(store, recovery.snapshots):
+                    await renew_table(
+                        await self._deps.link.bucket(store.buckets[0]), key, lost, self._entropy
+                    )
+
+    async def restore_own(self) -> bool:
+        """Fill a new engine with this node's copies alone. Return True once this node follows it in every store.
+
+        The node's parts notice the engine's state one after the other, so the caller repeats this until it is True.
+        """
+        deps, users = self._deps, self._users()
+        has_compared = deps.registry.caught_up.is_set() and self._pushed.is_known
+        if not (has_compared and deps.shared.manifest.table and deps.shared.settled.is_set()):
+            return False
+        has_users = users is None or await users.is_in_engine()
+        snapshot = await self._own_snapshot(ShowOwnSnapshot())
+        if not is_alarmed(snapshot):
+            return has_users and deps.shared.planner.copy.table.id == deps.shared.manifest.table.id
+        if snapshot != self._restored:  # else the parts have not read the restored tables yet
+            await self._carry_out(_Recovery(RecoverCluster(asked_by="founder"), [snapshot]))
+            self._restored = snapshot
+        return False
 
     async def _recover_agents(self, recovery: _Recovery) -> None:
         if (node := recovery.source(AGENTS)) and not recovery.asked.accept_loss:

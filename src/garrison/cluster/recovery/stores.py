@@ -21,6 +21,8 @@ class DataStore:
     """`garrison backup` saves it, and `garrison restore` handles it."""
     is_recovered: bool = False
     """`garrison cluster recover` writes the newest copy of a node back into an engine that lost it."""
+    is_of_cluster: bool = False
+    """Its paths hold data of one cluster. A node that joins another cluster sets them aside."""
     remedy: str = ""
     """The operator's task when the data is lost; both commands print it. Empty for data that returns by itself."""
 
@@ -31,6 +33,7 @@ AGENTS = DataStore(
     paths=("etc/client.keys", "queue/registry.json", "queue/agents-timestamp"),
     is_saved=True,
     is_recovered=True,
+    is_of_cluster=True,
 )
 FILES = DataStore(
     name="shared files",
@@ -41,6 +44,7 @@ FILES = DataStore(
     ),
     is_saved=True,
     is_recovered=True,
+    is_of_cluster=True,
 )
 USERS = DataStore(
     name="users and roles",
@@ -48,6 +52,7 @@ USERS = DataStore(
     paths=("api/configuration/security",),
     is_saved=True,
     is_recovered=True,
+    is_of_cluster=True,
 )
 PUSHED = DataStore(
     name="pushed configuration",
@@ -55,8 +60,9 @@ PUSHED = DataStore(
     paths=("etc/pushed", "queue/pushed.json"),
     is_saved=True,
     is_recovered=True,
+    is_of_cluster=True,
 )
-HOSTS = DataStore(name="host states", paths=("queue/hosts",), is_saved=True)
+HOSTS = DataStore(name="host states", paths=("queue/hosts",), is_saved=True, is_of_cluster=True)
 SETTINGS = DataStore(
     name="node's settings",
     paths=("etc/ossec.conf", "etc/local_internal_options.conf", "api/configuration/api.yaml"),
@@ -81,17 +87,21 @@ STORES = (
         name="earlier versions of shared files",
         buckets=("versions",),
         paths=("queue/replaced", "queue/feeds"),
+        is_of_cluster=True,
         remedy="keep the files under version control",
     ),
     DataStore(
         name="issued identities",
         buckets=("identities",),
+        paths=("queue/engine/issued.json",),
+        is_of_cluster=True,
         remedy="issue new ones, because an older list would bring back revoked identities",
     ),
     DataStore(
         name="marks of drained nodes",
         buckets=("drains",),
         paths=("queue/drained.json",),
+        is_of_cluster=True,
         remedy="drain the nodes again",
     ),
     DataStore(
@@ -111,6 +121,20 @@ STORES = (
         name="present state of nodes and agents",
         buckets=("lease", "nodes", "known_nodes", "members", "status", "vulnerabilities"),
         paths=("queue/known_nodes.json",),
+        is_of_cluster=True,
+    ),
+    DataStore(
+        name="working files about one cluster",
+        paths=(
+            *(
+                "queue/takeover",
+                "queue/restored-users.json",
+                "queue/ruleset",
+                "queue/engine/also-trusted.key",
+            ),
+            *("logs/history/copies", "var/multigroups"),
+        ),
+        is_of_cluster=True,
     ),
     DataStore(
         name="working files of one node",
@@ -127,14 +151,18 @@ STORES = (
             *("queue/alerts-unwritten", "queue/recent-event-ids", "queue/event-journal", "queue/outputs"),
             *(
                 "queue/shared-memory-salt",
-                "queue/takeover",
-                "queue/restored-users.json",
                 "queue/logcollector",
-                "queue/ruleset",
+                "queue/origin.json",
+                "queue/former",
             ),
         ),
     ),
 )
+
+
+def cluster_paths() -> list[str]:
+    """Return the paths that a node sets aside when it joins another cluster."""
+    return [path for store in STORES if store.is_of_cluster for path in store.paths]
 
 
 def not_saved() -> list[DataStore]:

@@ -21,6 +21,7 @@ from garrison.cluster.settings.versions import (
     ConfigVersion,
     UsedVersion,
     decode_version,
+    encode_version,
     layers_for,
 )
 from garrison.config.home import Home
@@ -53,7 +54,8 @@ class PushedConfig:
         self._clock = clock
         self._apply = apply
         self._versions: dict[str, ConfigVersion] = {}
-        self._is_known = False
+        self.is_known = False
+        """True once this node has read the engine's versions."""
         self._lock = asyncio.Lock()
         self._number = load_pushed_number(home)
         self._used = self._number
@@ -70,12 +72,30 @@ class PushedConfig:
 
     def is_lost(self) -> bool:
         """Return True when this node has a newer version than the engine, which never removes its newest on purpose."""
-        return self._is_known and self.newest().number < self._number
+        return self.is_known and self.newest().number < self._number
 
     async def copy(self) -> PushedCopy:
         """Return the version on this node's disk."""
         text, own = await asyncio.to_thread(texts_on_disk, self._home)
         return PushedCopy(node=self._link.node_name, number=self._number, text=text, own=own)
+
+    async def take_over(self, former_name: str) -> None:
+        """Store a version in which this node has the own text of its former name, if there is one. `FabricError`."""
+        newest, name = self.newest(), self._link.node_name
+        if former_name not in newest.nodes:
+            return
+        nodes = dict(newest.nodes)
+        nodes.setdefault(name, nodes.pop(former_name))
+        version = ConfigVersion(
+            number=newest.number + 1,
+            text=newest.text,
+            nodes=nodes,
+            who=name,
+            at=self._clock.now().timestamp(),
+            message=f"{former_name} is now named {name}",
+        )
+        await (await self._link.bucket(BUCKET)).create(f"{version.number:06d}", encode_version(version))
+        self._versions[f"{version.number:06d}"] = version
 
     async def run(self, stop: Stop) -> None:
         """Follow the versions until `stop`."""
@@ -86,12 +106,12 @@ class PushedConfig:
         seen: dict[str, ConfigVersion] = {}
         async for change in bucket.watch(stop):
             if isinstance(change, CaughtUp):
-                self._versions, self._is_known = seen, True
+                self._versions, self.is_known = seen, True
             elif isinstance(change, BucketEntry):
                 self._learn(seen, change)
             else:
                 seen.pop(change.key, None)
-            if self._is_known:
+            if self.is_known:
                 await self._follow()
 
     async def retry(self, stop: Stop) -> None:
@@ -119,7 +139,7 @@ class PushedConfig:
 
     async def settle(self) -> bool:
         """Write the newest version to the disk; return True when the files changed."""
-        if not self._is_known or self.is_lost():
+        if not self.is_known or self.is_lost():
             return False
         async with self._lock:
             return await asyncio.to_thread(self._settle, self.newest())

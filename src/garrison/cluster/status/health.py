@@ -213,6 +213,9 @@ def _node_problems(node: NodeView, view: ClusterView) -> Iterator[Problem]:
             what, _, do = text.partition(": ")
             emit = _critical if text in report.alarms else _warning
             yield emit(node.name, what, do or "see its logs/ossec.log")
+    for text in report.notices:
+        what, _, do = text.partition(": ")
+        yield Problem(severity=Severity.NOTICE, node=node.name, what=what, do=do)
 
 
 def _difference_problems(nodes: Iterable[NodeView]) -> Iterator[Problem]:

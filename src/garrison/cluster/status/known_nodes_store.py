@@ -37,7 +37,7 @@ class KnownNodes:
         self._copy = copy
         self._is_master = is_master
         self._known: dict[str, NodeInfo] = {}
-        self._is_caught_up = False
+        self.is_caught_up = False
 
     def all(self) -> Mapping[str, NodeInfo]:
         """Return name -> node."""
@@ -62,7 +62,7 @@ class KnownNodes:
 
     async def check(self) -> None:
         """Write the differences between the list and the live nodes, on the master only."""
-        if not (self._is_caught_up and self._presence.settled.is_set() and self._is_master()):
+        if not (self.is_caught_up and self._presence.settled.is_set() and self._is_master()):
             return
         at = self._clock.now().timestamp()
         try:
@@ -84,12 +84,12 @@ class KnownNodes:
         async for change in bucket.watch(stop):
             if isinstance(change, CaughtUp):
                 self._known = fresh
-                self._is_caught_up = True
+                self.is_caught_up = True
             elif isinstance(change, BucketEntry):
                 self._apply(change, fresh)
             else:
                 fresh.pop(change.key, None)
-            if self._is_caught_up:
+            if self.is_caught_up:
                 self._write_copy()
 
     def _apply(self, entry: BucketEntry, fresh: dict[str, NodeInfo]) -> None:

@@ -76,6 +76,8 @@ class NodeReport:
     problems: tuple[str, ...] = ()
     alarms: tuple[str, ...] = ()
     """The problems that are critical."""
+    notices: tuple[str, ...] = ()
+    """Facts that an operator should know, and that are no problems."""
     alerts_since: Count = 0
     events_since: Count = 0
     """The times of the oldest records in the history; 0 without one."""
@@ -89,14 +91,17 @@ def shortened(report: NodeReport) -> NodeReport:
 
     Control characters in its texts become blanks, because tools print them on a terminal.
     """
-    problems, alarms = (
-        tuple(_one_line(text) for text in texts[:MAX_PROBLEMS]) for texts in (report.problems, report.alarms)
+    problems, alarms, notices = (
+        tuple(_one_line(text) for text in texts[:MAX_PROBLEMS])
+        for texts in (report.problems, report.alarms, report.notices)
     )
     if len(report.problems) > MAX_PROBLEMS:
         hidden = len(report.problems) - MAX_PROBLEMS + 1
         problems = (*problems[:-1], f"it has {hidden} more problems: correct the others first")
     outputs = tuple(replace(output, **_clean_texts(output)) for output in report.outputs)
-    return replace(report, problems=problems, alarms=alarms, outputs=outputs, **_clean_texts(report))
+    return replace(
+        report, problems=problems, alarms=alarms, notices=notices, outputs=outputs, **_clean_texts(report)
+    )
 
 
 def _clean_texts(part: NodeReport | OutputStatus) -> dict[str, Any]:

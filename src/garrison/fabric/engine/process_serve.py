@@ -8,7 +8,7 @@
     logs/engine.log            its own log, which it rotates; important events are also in logs/cluster.log
 
 When a single member gets two companions, the replicated engine cannot use the old data. The data is then moved to
-`queue/engine/data.alone`, and `garrison cluster recover` brings its entries into the new cluster.
+`queue/engine/data.alone`, and the node fills the new engine from its copies (see `cluster.joining`).
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ import sysconfig
 from collections.abc import Sequence
 from dataclasses import replace
 from enum import Enum
+from itertools import count
 from pathlib import Path
 
 from garrison.fabric.engine.conf import EngineSettings, engine_conf, host_port
@@ -206,7 +207,7 @@ class Engine:
             await self._end_child()
             self._become(EngineState.STOPPED)
         if not stop.is_set():
-            self._put_data_aside("left")
+            put_data_aside(self.settings.folder, "left")
             await stop.wait()
 
     async def _quit_with(self, stop: Stop) -> None:
@@ -237,18 +238,8 @@ class Engine:
         layout, wanted = settings.folder / "layout", "replicated" if settings.is_clustered else "alone"
         present = layout.read_text("ascii").strip() if layout.exists() else wanted
         if present != wanted:
-            self._put_data_aside(present)
+            put_data_aside(self.settings.folder, present)
         write_atomic(layout, wanted.encode())
-
-    def _put_data_aside(self, what: str) -> None:
-        settings = self.settings
-        if not settings.data_folder.exists():
-            return
-        kept = settings.folder / f"data.{what}"
-        if kept.exists():
-            raise StoreError(str(kept), "left from an earlier change of <nodes>: move it away first")
-        settings.data_folder.rename(kept)
-        log.warning("The members changed: the engine's former data (%s) is kept in %s", what, kept)
 
     async def _once(self, stop: Stop) -> None:
         """Starts the engine and watches it until it ends or `stop`."""
@@ -361,6 +352,20 @@ class Engine:
                 process.kill()
             await process.wait()
             self._process = None
+
+
+def put_data_aside(folder: Path, what: str) -> None:
+    """Moves the data in an engine's `folder` to `data.WHAT`; an earlier one gets a number. `StoreError`."""
+    data, kept = folder / "data", folder / f"data.{what}"
+    if not data.exists():
+        return
+    try:
+        if kept.exists():
+            kept.rename(next(path for n in count(1) if not (path := folder / f"{kept.name}.{n}").exists()))
+        data.rename(kept)
+    except OSError as error:
+        raise StoreError(str(data), error.strerror or str(error)) from error
+    log.warning("The members changed: the engine's former data (%s) is kept in %s", what, kept)
 
 
 def _read_issued(path: Path) -> tuple[RestrictedNode, ...]:

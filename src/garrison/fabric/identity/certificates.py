@@ -223,6 +223,11 @@ def write_identity(
     return files
 
 
+def certificate_digests(pem: bytes) -> frozenset[str]:
+    """The SHA-256 of each certificate in the text, in hex. `ValueError` for a text without certificates."""
+    return frozenset(each.fingerprint(hashes.SHA256()).hex() for each in x509.load_pem_x509_certificates(pem))
+
+
 def _name(common: str, cluster_name: str, unit: str) -> x509.Name:
     parts = [
         (NameOID.COMMON_NAME, common),

@@ -1,0 +1,1 @@
+"""A node that joins another cluster, or gets another name."""

@@ -1,0 +1,168 @@
+"""The origin of a node's copies on its disk, and the folders of copies that it has set aside. Blocking.
+
+queue/origin.json                  the value of `plan.Origin`
+queue/former/20261225T231500/      the data of a former cluster, under the paths that it had in the home
+"""
+
+from __future__ import annotations
+
+import logging
+import shutil
+from dataclasses import replace
+from pathlib import Path
+
+from cryptography import x509
+from cryptography.x509.oid import NameOID
+
+from garrison.cluster.joining.plan import Origin, Place, has_foreign_engine_data, lineage_of
+from garrison.cluster.recovery.stores import cluster_paths
+from garrison.cluster.status.known_nodes import decode_nodes
+from garrison.config.home import NODE_FOLDERS, Home
+from garrison.fabric.engine.process_serve import put_data_aside
+from garrison.fabric.identity.certificates import certificate_digests
+from garrison.fabric.records import decode_record, encode_record
+from garrison.ground.errors import PeerError, StoreError, error_text
+from garrison.ground.files import make_folder, write_atomic
+from garrison.registry.keys_view import decode_view
+from garrison.shared.manifest import decode_base
+from garrison.shared.sync import BASE_FILE
+from garrison.wire.client_keys import decode_key_file
+
+log = logging.getLogger(__name__)
+
+
+def load_origin(home: Home) -> Origin | None:
+    """Return the origin; None for a node that never ran. `StoreError`.
+
+    A start overwrites the certificates that tell the origin of a home of 0.3.0, so this function records it at once.
+    """
+    try:
+        if home.origin.exists():
+            return decode_record(home.origin.read_bytes(), Origin)
+        origin = _origin_of_0_3_0(home)
+    except (OSError, PeerError, ValueError) as error:
+        log.warning("The origin of this node's data is unknown, and the node keeps it: %s", error_text(error))
+        return None
+    if origin is not None:
+        try:
+            save_origin(home, origin)
+        except StoreError as error:  # a full disk need not stop the start
+            log.warning("The origin of this node's data is not recorded: %s", error)
+    return origin
+
+
+def save_origin(home: Home, origin: Origin) -> None:
+    """Record the origin. `StoreError`."""
+    make_folder(home.queue)
+    write_atomic(home.origin, encode_record(origin))
+
+
+def _origin_of_0_3_0(home: Home) -> Origin | None:
+    certificate_path = home.engine / "tls/node.pem"
+    if not certificate_path.exists() or not (home.root / BASE_FILE).exists():
+        return None
+    certificate = x509.load_pem_x509_certificate(certificate_path.read_bytes())
+    name = str(certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)[0].value)
+    known = decode_nodes(home.known_nodes.read_bytes()) if home.known_nodes.exists() else {}
+    own = known[name].address if name in known and known[name].is_member else None
+    members = tuple(dict.fromkeys(node.address for node in known.values() if node.is_member))
+    if _read(home.engine / "layout").strip() == b"alone" and (own or not known):
+        own = own or "localhost"
+        members = (own,)
+    if not members:
+        return None
+    authorities = certificate_digests(_read(home.engine / "tls/authority.pem"))
+    return Origin(
+        place=Place(node_name=name, members=members, own=own, authorities=authorities),
+        has_other_nodes=len(members) > 1 or any(not node.is_member for node in known.values()),
+        seen_at=home.known_nodes.stat().st_mtime if known else 0.0,
+    )
+
+
+def set_foreign_engine_aside(home: Home, origin: Origin, present: Place) -> Origin:
+    """Return the origin, after engine data of other members was moved out of the engine's way. `StoreError`."""
+    if not has_foreign_engine_data(origin.place, present):
+        return origin
+    put_data_aside(home.engine, "foreign")
+    origin = replace(
+        origin, place=replace(origin.place, own=None)
+    )  # the next start finds data of the new members
+    save_origin(home, origin)
+    return origin
+
+
+def load_lineage(home: Home) -> frozenset[str]:
+    """Return the ids of the tables that the node's copies came from; empty without copies. `StoreError`."""
+    agents, _ = decode_view(_read(home.registry_view))
+    _, files = decode_base(_read(home.root / BASE_FILE))
+    return lineage_of([agents.table, files.table])
+
+
+def _read(path: Path) -> bytes:
+    try:
+        return path.read_bytes()
+    except FileNotFoundError:
+        return b""
+    except OSError as error:
+        raise StoreError(str(path), error_text(error)) from error
+
+
+def finish_leaving(home: Home) -> None:
+    """Move the copies to the folder that the origin names, if it names one. `StoreError`.
+
+    It runs before the node reads its configuration or opens a store. A start after a crash moves the rest.
+    """
+    origin = load_origin(home)
+    if origin is None or not origin.aside:
+        return
+    folder = home.former / origin.aside
+    paths = [*cluster_paths(), "queue/engine/data.alone", "queue/engine/data.foreign"]
+    if origin.place.own is None:  # a member's engine already runs for the new cluster
+        paths += ["queue/engine/data", "queue/engine/layout"]
+    try:
+        home.former.mkdir(0o700, exist_ok=True)
+        for path in paths:
+            _move(home.root / path, folder / path)
+        for data_folder in home.engine.glob("data*"):
+            if not any(data_folder.iterdir()):
+                data_folder.rmdir()
+        for path in NODE_FOLDERS:
+            (home.root / path).mkdir(0o750, parents=True, exist_ok=True)
+        home.origin.unlink()
+    except OSError as error:
+        reason = f"the data of the former cluster cannot be moved to {folder}: {error_text(error)}"
+        raise StoreError(str(error.filename or home.root), reason) from error
+    log.warning("This node has joined another cluster, and %s", _former_text(folder))
+
+
+def _move(source: Path, target: Path) -> None:
+    """Move file by file, because a folder may be a mount point or a link to another disk."""
+    if source.is_dir():
+        for child in source.iterdir():
+            if child.is_symlink():
+                _move_file(child, target / child.name)
+                continue
+            _move(child, target / child.name)
+            if child.is_dir() and not child.is_mount():
+                child.rmdir()
+    elif source.exists():
+        _move_file(source, target)
+
+
+def _move_file(source: Path, target: Path) -> None:
+    target.parent.mkdir(0o750, parents=True, exist_ok=True)
+    shutil.move(source, target)
+
+
+def former_notices(home: Home) -> dict[Path, str]:
+    """Return a text for each folder with the data of a former cluster, as "fact: what to do"."""
+    return {folder: _former_text(folder) for folder in sorted(home.former.glob("[0-9]*"))}
+
+
+def _former_text(folder: Path) -> str:
+    keys = Home(folder).client_keys
+    count = len(decode_key_file(_read(keys).decode("utf-8", "replace")).entries)
+    imports = f"garrison import-keys {keys} imports its former agents ({count})"
+    return (
+        f"its former data is set aside in {folder}: {imports}; delete the folder when you no longer need it"
+    )

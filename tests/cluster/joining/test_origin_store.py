@@ -1,0 +1,75 @@
+"""The origin of an old home is derived from its files, and a node that leaves a cluster loses no file."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from garrison.cluster.joining.origin_store import finish_leaving, former_notices, load_origin, save_origin
+from garrison.cluster.joining.plan import Origin, Place
+from garrison.config.home import Home
+from garrison.fabric.identity.node_info import NodeInfo
+from garrison.ground.errors import StoreError
+from garrison.ground.questions import encode
+from tests.support.idle_node import idle_node
+from tests.support.played import played
+
+OF_THE_CLUSTER = (
+    *("etc/client.keys", "etc/authd.pass", "etc/shared/web/agent.conf", "etc/rules/own.xml", "etc/pushed/ossec.conf"),
+    *("api/configuration/security/private_key.pem", "queue/hosts/states.db", "queue/feeds/1.feed"),
+    *("queue/drained.json", "queue/engine/data/jetstream/meta", "logs/history/copies/w1/alerts/day/segment"),
+)  # fmt: skip
+OF_THE_NODE = (
+    "etc/ossec.conf",
+    "etc/sslmanager.key",
+    "logs/history/alerts/day/segment",
+    "queue/outputs/cursor",
+)
+
+
+def leaving_home(root: Path) -> Home:
+    for path in (*OF_THE_CLUSTER, *OF_THE_NODE):
+        (root / path).parent.mkdir(parents=True, exist_ok=True)
+        (root / path).write_text(path)
+    place = Place(node_name="w", members=("m",), own=None, authorities=frozenset())
+    save_origin(Home(root), Origin(place=place, aside="20260101T000000"))
+    return Home(root)
+
+
+def test_the_data_of_the_cluster_moves_and_that_of_the_node_stays_also_after_a_failed_try(
+    tmp_path: Path,
+) -> None:
+    home = leaving_home(tmp_path)
+    folder = home.former / "20260101T000000"
+    folder.mkdir(parents=True)
+    (folder / "api").touch()
+    with pytest.raises(StoreError, match="cannot be moved"):
+        finish_leaving(home)
+    (folder / "api").unlink()
+    finish_leaving(home)
+    assert all(
+        (folder / path).read_text() == path and not (tmp_path / path).exists() for path in OF_THE_CLUSTER
+    )
+    assert all((tmp_path / path).read_text() == path for path in OF_THE_NODE)
+    assert [path.name for path in home.shared.iterdir()] == ["default"]
+    assert load_origin(home) is None
+    assert f"garrison import-keys {folder}/etc/client.keys" in former_notices(home)[folder]
+
+
+@pytest.mark.parametrize("has_worker", [False, True])
+@played
+async def test_a_home_without_a_record_tells_its_origin_before_a_start_overwrites_it(
+    tmp_path: Path, has_worker: bool
+) -> None:
+    node = idle_node(tmp_path)
+    known = [NodeInfo(name="m1", address="10.0.0.1", is_member=True), NodeInfo(name="w1", address="10.0.0.2")]
+    node.home.known_nodes.write_bytes(encode(known[: 1 + has_worker]))
+    (node.home.engine / "layout").write_text("alone")
+    (node.home.queue / "shared-base.json").write_text("{}")
+    origin = load_origin(node.home)
+    assert origin is not None and origin.place.is_only_member and origin.place.node_name == "m1"
+    assert origin.place.authorities == node.cluster_keys.credentials.authority_digests
+    assert origin.has_other_nodes is has_worker
+    (node.home.engine / "tls/node.pem").unlink()
+    assert load_origin(node.home) == origin

@@ -1,0 +1,95 @@
+"""A node sets its copies aside only with a proof of another cluster, and the order of `<nodes>` selects the founder."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from garrison.cluster.joining.plan import (
+    EngineFacts,
+    Founder,
+    Origin,
+    Place,
+    Undecided,
+    Verdict,
+    has_foreign_engine_data,
+    judge,
+    may_have_moved,
+)
+from garrison.fabric.identity.node_info import NodeInfo
+
+OURS, THEIRS = frozenset({"a" * 32}), frozenset({"b" * 32})
+
+
+def place(members: str, own: str | None = None, key: str = "old") -> Place:
+    """Each letter of `members` is an address."""
+    return Place(node_name="n", members=tuple(members), own=own, authorities=frozenset({key}))
+
+
+def engine(members: str, since: float = 200.0, lineage: frozenset[str] = THEIRS) -> EngineFacts:
+    nodes = [NodeInfo(name=name, address=name, is_member=True, joined_at=since) for name in members]
+    return EngineFacts(lineage=lineage, live=nodes, known=nodes)
+
+
+ALONE = Origin(place=place("b", "b"), seen_at=100.0)
+WORKER = Origin(place=place("x"), has_other_nodes=True, seen_at=100.0)
+FOUNDED_BY_A = Founder(address="a", lineage=THEIRS, is_done=True)
+
+
+@pytest.mark.parametrize(
+    ("origin", "present", "facts", "verdict"),
+    [
+        pytest.param(ALONE, place("y"), engine("y"), Verdict.SET_ASIDE, id="ran alone, same key"),
+        pytest.param(ALONE, place("y"), engine("y", lineage=OURS), Verdict.SET_ASIDE, id="a clone"),
+        pytest.param(ALONE, place("bcd", "b"), engine("cde"), Verdict.SET_ASIDE, id="replaces a member"),
+        pytest.param(ALONE, place("bcd", "b"), engine("cd"), Verdict.FOUND, id="new members started first"),
+        pytest.param(ALONE, place("abc", "b"), engine("a"), Verdict.FOUND, id="the first member declined"),
+        pytest.param(WORKER, place("y", key="new"), engine("y"), Verdict.SET_ASIDE, id="other key"),
+        pytest.param(WORKER, place("y"), engine("y", since=50.0), Verdict.SET_ASIDE, id="ran side by side"),
+        pytest.param(WORKER, place("y"), engine("y"), Verdict.KEEP, id="empty master at another address"),
+        pytest.param(
+            WORKER, place("y", key="new"), engine("y", lineage=OURS), Verdict.KEEP, id="new address and key"
+        ),
+        pytest.param(
+            WORKER, place("xyz", key="new"), engine("yz"), Verdict.KEEP, id="its master is not back"
+        ),
+        pytest.param(
+            WORKER,
+            place("axz"),
+            replace(engine("axz"), founder=FOUNDED_BY_A),
+            Verdict.SET_ASIDE,
+            id="its master gave way to a founder",
+        ),
+    ],
+)
+def test_the_verdict_follows_from_the_former_place_and_the_engine(
+    origin: Origin, present: Place, facts: EngineFacts, verdict: Verdict
+) -> None:
+    assert may_have_moved(origin.place, present)
+    assert judge(origin, OURS, present, facts, is_candidate=True) is verdict
+
+
+def test_a_new_key_alone_or_an_engine_of_its_own_is_never_a_move() -> None:
+    assert not may_have_moved(place("x"), place("x", key="new"))
+    assert not may_have_moved(place("xyz", "x"), place("x", "x", key="new"))
+
+
+def test_a_later_candidate_waits_for_the_first_one_and_then_gives_way() -> None:
+    def verdict(founder: Founder | None) -> Verdict | Undecided:
+        return judge(ALONE, OURS, place("abc", "b"), EngineFacts(founder=founder), is_candidate=True)
+
+    assert "it waits for a, which comes before it" in str(verdict(None))
+    assert "it waits for the data of a" in str(verdict(replace(FOUNDED_BY_A, is_done=False)))
+    assert verdict(FOUNDED_BY_A) is Verdict.SET_ASIDE
+    assert verdict(Founder(address="b", lineage=OURS)) is Verdict.FOUND, "a founder goes on after a restart"
+
+
+def test_a_member_of_type_worker_founds_nothing() -> None:
+    assert judge(ALONE, OURS, place("bcd", "b"), EngineFacts(), is_candidate=False) is Verdict.SET_ASIDE
+
+
+def test_engine_data_is_foreign_only_with_another_key_and_other_companions() -> None:
+    assert has_foreign_engine_data(place("abc", "c"), place("cde", "c", key="new"))
+    assert not has_foreign_engine_data(place("abc", "c"), place("def", "f"))
+    assert not has_foreign_engine_data(place("abc", "c"), place("abc", "c", key="new"))
