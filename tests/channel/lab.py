@@ -15,6 +15,7 @@ from garrison.channel.journal_store import EventJournal
 from garrison.channel.ports import AgentEvent, AgentServerDependencies
 from garrison.channel.server import AgentServer
 from garrison.config.model import InternalOptions, RemoteConfig
+from garrison.ground.errors import EngineAway
 from garrison.ground.limits.budget import Budget
 from garrison.ground.tasks import Stop, start
 from garrison.registry.model import Agent
@@ -61,6 +62,7 @@ class Node:
         self.lost: list[str] = []
         self.bundles: dict[tuple[str, ...], Bundle] = {}
         self.may = True
+        self.is_cut_off = False
         self.knows_what_was_said = True
         self.assigned: list[str] = []
         self.asked: list[str] = []
@@ -91,6 +93,8 @@ class Node:
 
     async def find(self, identity: str) -> Agent | None:
         await asyncio.sleep(0)
+        if self.is_cut_off:
+            raise EngineAway("no member is reachable")
         return self.in_engine.get(identity)
 
     async def find_address(self, ip: str) -> Agent | None:

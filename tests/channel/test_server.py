@@ -22,6 +22,7 @@ from garrison.registry.model import Agent
 from garrison.wire import control
 from garrison.wire.agent_frame import encode_frame
 from garrison.wire.agent_message import CipherMethod
+from garrison.wire.health_check import FRAMED_PING, FRAMED_PONG
 from garrison.wire.merged import decode_bundle, encode_bundle
 from tests.channel.lab import (
     BY_ADDRESS,
@@ -582,5 +583,32 @@ def test_an_invalid_event_is_counted_and_logged(tmp_path: Path, caplog: pytest.L
             assert node.server.report().dropped["invalid_events"] == 1
             assert "Invalid event from agent 'web01' (001): no queue" in caplog.text
             agent.close()
+
+    scene(play())
+
+
+def test_an_id_that_could_not_be_looked_up_is_not_called_unknown(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def play() -> None:
+        async with running(Node(tmp_path)) as node:
+            node.is_cut_off = True
+            agent = await StockAgent(LATE).connect(node.port)
+            assert await agent.hello() == b""
+
+    scene(play())
+    assert "Agent 777 at '127.0.0.1' could not be looked up: no member is reachable." in caplog.text
+    assert "client.keys" not in caplog.text and "Invalid ID" not in caplog.text
+
+
+def test_a_health_check_does_not_wait_behind_agents(tmp_path: Path) -> None:
+    async def play() -> None:
+        async with running(Node(tmp_path, InternalOptions(garrison_admit_per_s=1))) as node:
+            for _ in range(5):
+                reader, writer = await asyncio.open_connection("127.0.0.1", node.port)
+                writer.write(FRAMED_PING)
+                assert await asyncio.wait_for(reader.read(100), 60) == FRAMED_PONG
+                writer.close()
+            assert node.server.delayed() == 0
 
     scene(play())

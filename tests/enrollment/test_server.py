@@ -26,6 +26,7 @@ from garrison.registry.model import decode_claim, name_key
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.store import Registry
 from garrison.wire.client_keys import decode_key_file
+from garrison.wire.health_check import AGENTS_WEIGHT, ENROLLMENT_WEIGHT, FRAMED_PING, FRAMED_PONG
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.memory_fabric import Hub
 from tests.support.ports import free_port
@@ -50,7 +51,10 @@ class Manager:
             group_exists=lambda name: name in groups,
             host_name="manager01",
             clock=self.clock,
+            is_cut_off=lambda: self.is_cut_off,
+            takes_agents=lambda: self.takes_agents,
         )
+        self.is_cut_off, self.takes_agents = False, True
         self.server = EnrollmentServer(config, deps, **more)
 
 
@@ -426,3 +430,59 @@ def test_a_crowd_that_begins_and_says_no_more_keeps_nobody_out(
                 connection.close()
 
     asyncio.run(scene())
+
+
+async def check_health(port: int, request: bytes) -> bytes:
+    reader, writer = await asyncio.open_connection("127.0.0.1", port)
+    writer.write(request)
+    with contextlib.closing(writer):
+        return await asyncio.wait_for(reader.read(), 60)
+
+
+def test_health_checks_tell_a_running_node_from_one_that_wants_agents(tmp_path: Path) -> None:
+    async def play() -> None:
+        config = auth()
+
+        async def answers() -> list[bytes]:
+            requests = (FRAMED_PING, AGENTS_WEIGHT, ENROLLMENT_WEIGHT, b"weight x\n")
+            return [await check_health(config.port, request) for request in requests]
+
+        async with running(Manager(tmp_path, config)) as manager:
+            assert await answers() == [FRAMED_PONG, b"100%\n", b"100%\n", b""]
+            manager.takes_agents = False
+            assert await answers() == [FRAMED_PONG, b"0%\n", b"100%\n", b""]
+            manager.takes_agents = manager.is_cut_off = True
+            assert await answers() == [FRAMED_PONG, b"0%\n", b"0%\n", b""]
+
+    asyncio.run(play())
+
+
+def test_a_node_that_is_cut_off_refuses_the_next_enrollment_unless_its_balancer_checks_it(
+    tmp_path: Path,
+) -> None:
+    async def play() -> None:
+        config = auth()
+
+        async def is_open() -> bool:
+            try:
+                return await check_health(config.port, ENROLLMENT_WEIGHT) != b""
+            except ConnectionError:
+                return False
+
+        async def is_closed() -> bool:
+            return not await is_open()
+
+        async with running(Manager(tmp_path, config)) as manager:
+            manager.hub.cut_all()
+            manager.is_cut_off = True
+            await check_health(config.port, FRAMED_PING)
+            for _ in range(2):
+                assert (await ask(config.port, b"OSSEC A:'web01'\n")).startswith(b"ERROR")
+            await manager.clock.advance(server.CHECKED_WITHIN_S)
+            assert (await ask(config.port, b"OSSEC A:'web01'\n")).startswith(b"ERROR")
+            await until(is_closed)
+            manager.is_cut_off = False
+            await manager.clock.advance(1)
+            await until(is_open)
+
+    asyncio.run(play())

@@ -15,6 +15,7 @@ from garrison.fabric.link import BucketWrite
 from garrison.ground.errors import Conflict, EngineAway, FabricError, Refused
 from garrison.ground.tasks import Stop, start
 from garrison.registry.enrollment_store import DuplicateAgent, EnrollOrder
+from garrison.registry.lookup_store import LOOKUPS_PER_S
 from garrison.registry.model import Agent, NameClaim, encode_claim, name_key
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.store import Registry
@@ -164,7 +165,11 @@ def test_without_the_engine_known_agents_stay_and_nobody_enrolls(tmp_path: Path)
         await asyncio.wait_for(later.registry.ready(), 60)
         agent = later.registry.agent("001")
         assert agent is not None and agent.groups == ("web",)
-        assert await later.registry.find("002") is None
+        with pytest.raises(EngineAway):
+            await later.registry.find("002")
+        with pytest.raises(EngineAway):
+            await later.registry.find_address("10.0.0.2")
+        assert later.registry.lookup.failures == 2
         with pytest.raises(EngineAway):
             await later.registry.enroll(order("db01"))
         assert decode_key_file(later.home.client_keys.read_text()).entries == (agent.entry,)
@@ -266,8 +271,12 @@ def test_unknown_ids_cost_the_engine_a_bounded_number_of_questions(tmp_path: Pat
         node = Node(hub, tmp_path, "one")
         async with running(node):
             for number in range(5000):
-                assert await node.registry.find(str(number)) is None
-            assert node.registry.lookup.limit.suppressed >= 4000
+                if number < LOOKUPS_PER_S:
+                    assert await node.registry.find(str(number)) is None
+                else:
+                    with pytest.raises(EngineAway, match="looked up in a second"):
+                        await node.registry.find(str(number))
+            assert node.registry.lookup.failures == 0, "a flood of ids does not close the port"
             for text in ("", "abc", "123456789", "-1", "1e3"):
                 assert await node.registry.find(text) is None
 

@@ -28,6 +28,7 @@ from garrison.ground.limits.pending_connections import SMALL_BYTES, PendingConne
 from garrison.ground.log import ProgramAdapter
 from garrison.ground.tasks import TaskSet
 from garrison.registry.model import Agent
+from garrison.wire.health_check import FRAMED_PING
 
 MAX_UNIDENTIFIED = 8192
 """Half of it drops agents when a whole fleet connects at once; twice gives an attacker more memory and open files."""
@@ -135,6 +136,8 @@ class AgentAdmission:
         """True when the first data of a connection may be processed now; otherwise `TcpPeer.admitted` follows."""
         if not self.has_memory(peer, len(early)):
             return False
+        if early == FRAMED_PING:
+            return True  # a health check that waits in the queue would fail
         if self.queue.enter(peer, peer.source, self._host.now(), self._unfinished):
             return True
         if len(early) <= SMALL_BYTES:
@@ -217,14 +220,17 @@ class AgentAdmission:
 
     async def _find_in_cluster(self, peer: Peer, wanted: FindAgent) -> None:
         keys = self._deps.keys
-        agent: Agent | None = None
         try:
             if wanted.identity is not None:
                 agent = await keys.find(wanted.identity)
             else:
                 agent = await keys.find_address(wanted.address or "")
         except GarrisonError as error:
-            log.debug("The agent at %s could not be looked up: %s", peer.source, error)
+            if not peer.session.closed:
+                self._host.perform(
+                    peer, peer.session.lookup_failed(str(error), self._host.now(), self._host.at())
+                )
+            return
         if not peer.session.closed:
             self._host.perform(peer, self._found(peer, agent))
 

@@ -23,6 +23,7 @@ from garrison.wire.address import normalize_source
 from garrison.wire.agent_frame import encode_frame
 from garrison.wire.agent_message import seal
 from garrison.wire.counters import Counters
+from garrison.wire.health_check import FRAMED_PING
 from garrison.wire.proxy_header import HeaderReader
 
 MAX_UNIDENTIFIED_UDP = 1024
@@ -248,7 +249,7 @@ class TcpPeer(asyncio.Protocol):
                 self._early = data
                 self.pause()
                 return
-            self._is_in, self._early = True, b""
+            self._is_in, self._early = data != FRAMED_PING, b""
         if self.session.is_bound:
             host.intake.receive(self, data)
         else:

@@ -69,7 +69,10 @@ def joined_reports(reports: Sequence[IntakeReport]) -> IntakeReport:
 
 
 class AgentKeys(Protocol):
-    """The registered agents. The first two methods search in memory, the others in the cluster."""
+    """The registered agents. The first two methods search in memory, the others in the cluster.
+
+    None from the cluster means that there is no such agent. `GarrisonError` means that the cluster could not be asked.
+    """
 
     def agent(self, identity: str) -> Agent | None: ...
 

@@ -186,6 +186,13 @@ class SessionDriver:
                 self.log_line(peer.source, level, text)
             case effects_of.Close():
                 peer.close()
+            case _:
+                self._report(peer, effect)
+        return []
+
+    def _report(self, peer: Peer, effect: Effect) -> None:
+        """Carries out an effect that tells the node about an agent."""
+        match effect:
             case effects_of.KeepaliveReceived():
                 self.reports.keepalive(peer, effect)
             case effects_of.Answered():
@@ -196,7 +203,6 @@ class SessionDriver:
                 self.handover.forget(peer)
             case effects_of.RefusedVersion(agent=agent, code=code):
                 self._deps.statuses.record_refusal(agent.id, code)
-        return []
 
     def _answered(self, peer: Peer, answer: effects_of.Answered) -> None:
         ack = self.requests.take(answer.agent.id, answer.counter, answer.body, is_udp=peer.is_udp)

@@ -43,6 +43,8 @@ def balanced_node(node: NodeInfo, drained: Container[str], closed: str | None) -
         agent_port=node.agent_port,
         enroll_port=node.enroll_port,
         can_enroll=node.can_enroll,
+        answers_checks=node.answers_checks,
+        takes_udp=node.takes_udp,
         closed=Reason.DRAINING.value if is_drained else "",
         note="it does not run now" if closed is None else "" if is_drained else closed,
         is_down=closed is None,

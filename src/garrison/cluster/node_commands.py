@@ -63,13 +63,9 @@ class NodeCommands:
     @handler
     async def _balanced_nodes(self, asked: ListBalancedNodes) -> Sequence[BalancedNode]:
         drained = self._deps.drains.all()
-        return [
-            *(
-                answers.balanced_node(each, drained, each.closed)
-                for each in reversed(live_nodes(self._deps, []))
-            ),
-            *(answers.balanced_node(node, drained, None) for node in self._deps.known_nodes.absent()),
-        ]
+        rows = [answers.balanced_node(node, drained, node.closed) for node in self._deps.presence.nodes()]
+        rows += [answers.balanced_node(node, drained, None) for node in self._deps.known_nodes.absent()]
+        return sorted(rows, key=lambda row: row.name)
 
     @handler
     async def _health(self, asked: ShowHealth) -> HealthReport:

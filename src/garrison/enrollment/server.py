@@ -2,8 +2,8 @@
 
 A client that has sent its first byte (see `ground.listener`) waits for one of `MAX_SERVED` slots. There it has a
 deadline for the TLS handshake and its line, and one for the reply. Waiting has no deadline: a fleet that enrolls at
-once waits here, so that the kernel's queue does not overflow. Sources take turns. Source: spec/agent-channel.md 2;
-security classes T4, T6, T7.
+once waits here, so that the kernel's queue does not overflow. Sources take turns. The port also answers the health
+checks of balancers (`wire.health_check`). Source: spec/agent-channel.md 2; security classes T4, T6, T7.
 """
 
 from __future__ import annotations
@@ -26,10 +26,11 @@ from garrison.ground.limits.rate import RateLimit
 from garrison.ground.limits.source_queue import SlotQueue
 from garrison.ground.listener import PortListener, readable
 from garrison.ground.log import ProgramAdapter, printable
-from garrison.ground.tasks import Stop, TaskSet, pause
+from garrison.ground.tasks import Stop, TaskSet, first_of, pause
 from garrison.ground.version import PROTOCOL
 from garrison.registry.enrollment_store import DuplicateAgent, EnrollOrder
 from garrison.registry.model import Agent
+from garrison.wire import health_check
 from garrison.wire.address import normalize_source
 from garrison.wire.enroll_line import (
     INVALID_PASSWORD,
@@ -72,6 +73,16 @@ CHECK_PASSWORD_EVERY_S = 5.0
 """The master replaces a deleted password file within this time. Halving it reads the file's state twice as often;
 doubling it refuses agents longer."""
 
+CUT_OFF_CLOSED_S = 65.0
+"""A node that is cut off closes the port for at most this time after a failed enrollment, so that a balancer passes the
+next attempt to another node. Agents wait at most 60 s between two attempts."""
+
+CHECKED_WITHIN_S = 10.0
+"""The port stays open while health checks come within this time. Their balancer knows that the node is cut off, and it
+would take a closed port for a dead node."""
+
+CHECK_CUT_OFF_EVERY_S = 0.25
+
 log = ProgramAdapter(__name__, "wazuh-authd")
 
 
@@ -97,6 +108,10 @@ class EnrollmentDependencies:
     """True on the master, once it has the files that the cluster shares."""
     proxies: tuple[str, ...] = ()
     """Balancers that may send a client's address in a PROXY protocol header."""
+    is_cut_off: Callable[[], bool] = lambda: False
+    """True while the node cannot reach the cluster's agents."""
+    takes_agents: Callable[[], bool] = lambda: True
+    """True while the agents' port is open."""
 
 
 class EnrollmentServer:
@@ -127,6 +142,8 @@ class EnrollmentServer:
         self._handshakes: dict[asyncio.Timeout, float] = {}
         """The deadlines of handshakes in progress, and the time when each began."""
         self._peer_log_limit = RateLimit(burst=20, per_s=2)
+        self._checked_at: float | None = None
+        self._must_close = asyncio.Event()
         self.listening = asyncio.Event()
 
     async def run(self, stop: Stop) -> None:
@@ -146,7 +163,7 @@ class EnrollmentServer:
             silent_s=self._within_s,
             room=self._room,
         )
-        accepting = self._task_set.start(self.clients.run(), name="accept")
+        accepting = self._task_set.start(self._accept(listener), name="accept")
         try:
             while await pause(deps.clock, CHECK_PASSWORD_EVERY_S, stop):
                 self.fault()
@@ -155,6 +172,49 @@ class EnrollmentServer:
             await asyncio.gather(accepting, return_exceptions=True)
             listener.close()  # last, because the accepting task removes its descriptor from the loop
             await self._task_set.end()
+
+    async def _accept(self, listener: socket.socket) -> None:
+        """Accepts clients, and refuses them for a while after an enrollment that failed because the node is cut off."""
+        clock = self._deps.clock
+        while True:
+            (await first_of(self.clients.run(), self._must_close.wait())).result()
+            listener.shutdown(socket.SHUT_RD)  # refuses connections, and keeps the port for `listen`
+            log.warning(
+                "Port %d is closed for up to %d s, so that agents enroll at another node: this node is cut off.",
+                self._config.port,
+                CUT_OFF_CLOSED_S,
+            )
+            until = clock.monotonic() + CUT_OFF_CLOSED_S
+            while self._deps.is_cut_off() and clock.monotonic() < until:
+                await clock.sleep(CHECK_CUT_OFF_EVERY_S)
+            self._must_close.clear()
+            listener.listen(BACKLOG)
+            self._log_start()
+
+    def _close_if_cut_off(self) -> None:
+        checked_at = self._checked_at
+        is_checked = checked_at is not None and self._deps.clock.monotonic() - checked_at < CHECKED_WITHIN_S
+        if self._deps.is_cut_off() and not is_checked:
+            self._must_close.set()
+
+    async def _answer_health_check(self, connection: socket.socket) -> None:
+        """Reads and answers one request of `wire.health_check`; `PeerError` for other data."""
+        request = b""
+        async with asyncio.timeout(self._within_s):
+            while health_check.is_incomplete(request):
+                await readable(connection)
+                if not (data := connection.recv(max(map(len, health_check.REQUESTS)))):
+                    break
+                request += data
+        deps = self._deps
+        if request == health_check.FRAMED_PING:
+            self._checked_at = deps.clock.monotonic()
+            connection.send(health_check.FRAMED_PONG)
+        elif request in health_check.REQUESTS:
+            is_open = deps.takes_agents() if request == health_check.AGENTS_WEIGHT else not self.fault()
+            connection.send(health_check.encode_weight(is_wanted=is_open and not deps.is_cut_off()))
+        else:
+            raise PeerError("neither TLS nor a health check")
 
     def fault(self) -> str:
         """The problem that keeps agents from enrolling, and its remedy. Creates a missing password on the master."""
@@ -195,6 +255,9 @@ class EnrollmentServer:
                 if client is None:
                     return
                 source = client
+            if health_check.is_incomplete(connection.recv(1, socket.MSG_PEEK)):
+                await self._answer_health_check(connection)
+                return
             async with self._slot(source):
                 async with self._handshake_deadline():
                     reader, writer = await open_tls(connection, self._context, self._within_s)
@@ -308,6 +371,7 @@ class EnrollmentServer:
             log.error(
                 "Enrollment of a new agent from %s failed: the cluster engine is away (%s)", source, error
             )
+            self._close_if_cut_off()
             return encode_refusal(policy.NO_MASTER), None
         except FabricError as error:
             log.error("Enrollment of a new agent from %s failed: %s", source, error)
@@ -357,6 +421,7 @@ class EnrollmentServer:
         if password is None:
             if self._peer_log_limit.allows(source, now):
                 log.error("Enrollment of a new agent from %s failed: %s", source, self._password.fault())
+            self._close_if_cut_off()
             raise EnrollRefusal(policy.NO_MASTER)
         return password
 

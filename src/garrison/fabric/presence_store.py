@@ -27,6 +27,10 @@ ENTRY_S = 10.0
 REFRESH_S = 2.5
 """Halved: twice as many writes. Doubled: one missed refresh may make a node look dead."""
 
+CUT_OFF_AFTER_S = 6.0
+"""A node that could not refresh its entry for this time counts itself as cut off, and balancers send it no new agents.
+It is longer than two refreshes."""
+
 RETRY_S = 1.0
 """Halved: more load on an engine that is away. Doubled: the node returns later."""
 
@@ -44,6 +48,8 @@ class Presence:
         self._node_info = node_info
         self._others: dict[str, NodeInfo] = {}
         self._revision = 0
+        self._refreshed_at = clock.monotonic()
+        """Monotonic time of the last refresh that the engine took, or of the start."""
         self._listeners: list[Callable[[], None]] = []
         self.refusal: str | None = None
         self.settled = asyncio.Event()
@@ -70,6 +76,10 @@ class Presence:
     def is_live(self, name: str) -> bool:
         """True when the node of that name is alive."""
         return name == self._node_info.name or name in self._others
+
+    def is_cut_off(self) -> bool:
+        """True while this node reaches no member of the engine, or no majority of them."""
+        return not self._link.is_connected() or self._clock.monotonic() - self._refreshed_at > CUT_OFF_AFTER_S
 
     def on_change(self, listener: Callable[[], None]) -> None:
         """Calls `listener` when a node came, went or changed its data."""
@@ -116,6 +126,7 @@ class Presence:
             log.debug("presence not refreshed: %s", error)
             return False
         self._node_info = replace(self._node_info, refreshed_at=node_info.refreshed_at)
+        self._refreshed_at = self._clock.monotonic()
         return True
 
     async def _enter(self, bucket: Bucket, node_info: NodeInfo) -> int:

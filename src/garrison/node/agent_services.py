@@ -63,6 +63,11 @@ async def _answer_probe(node: Node, probe: bytes) -> bytes:
     return node_probe.encode_answer(probe, node.cluster_keys.key(), node.node_name, nonce)
 
 
+def is_cut_off(node: Node) -> bool:
+    """Return True while the node can neither look up nor enroll agents. It still serves the agents that it knows."""
+    return node.presence.is_cut_off() or node.registry.kept() > 0
+
+
 def make_enrollment(node: Node, master: MasterProxy | None) -> EnrollmentServer | None:
     """Return the enrollment server; None where enrollment is off. `master` enrolls agents for a restricted node."""
     auth, remote = node.config.auth, secure_remote(node.config)
@@ -77,6 +82,8 @@ def make_enrollment(node: Node, master: MasterProxy | None) -> EnrollmentServer 
         address=node.placement.address,
         proxies=remote.proxy_trusted if remote is not None and remote.proxy_protocol else (),
         may_make_password=lambda: node.lease.is_held() and node.shared.settled.is_set(),
+        is_cut_off=partial(is_cut_off, node),
+        takes_agents=lambda: node.agents is not None and node.agents.listening.is_set(),
     )
     connections = max_connections()
     return EnrollmentServer(

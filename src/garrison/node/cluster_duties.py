@@ -25,6 +25,7 @@ from garrison.config.sections.cluster import EVERYWHERE
 from garrison.fabric.engine.conf import replicas
 from garrison.fabric.engine.process_serve import own_member
 from garrison.fabric.peers_client import EnginePeers
+from garrison.node.agent_services import is_cut_off
 from garrison.node.engine_connection import make_link
 
 if TYPE_CHECKING:
@@ -46,8 +47,9 @@ def make_admission(node: Node) -> Admission | None:
         limits,
         node.clock,
         outputs_work=node.analysis.outputs.healthy,
-        engine_works=node.link.is_connected,
+        engine_works=lambda: not is_cut_off(node),
         publish=lambda reason: node.presence.change(closed=reason),
+        failed_lookups=lambda: node.registry.lookup.failures,
     )
 
 

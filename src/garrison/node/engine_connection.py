@@ -72,6 +72,7 @@ def make_node_info(
 ) -> NodeInfo:
     """Return the entry that the other nodes see. `digest` is that of the configuration."""
     remote = secure_remote(config)
+    can_enroll = not config.auth.disabled and config.auth.remote_enrollment
     return NodeInfo(
         name=config.cluster.node_name,
         instance=instance,
@@ -81,7 +82,9 @@ def make_node_info(
         joined_at=time.time(),
         agent_port=remote.port if remote else 1514,
         enroll_port=config.auth.port,
-        can_enroll=not config.auth.disabled and config.auth.remote_enrollment,
+        can_enroll=can_enroll,
+        answers_checks=can_enroll,
+        takes_udp=remote is not None and "udp" in remote.protocols,
         is_member=placement.own is not None,
         protocol=version.NODE_PROTOCOL,
         config_digest=digest,

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections import OrderedDict
+from collections.abc import Awaitable, Callable
+from functools import partial
 
 from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, PeerError
+from garrison.ground.errors import EngineAway, FabricError, PeerError
 from garrison.ground.limits.rate import RateLimit
 from garrison.registry import model
 from garrison.registry.agent_table import AgentTable
@@ -32,29 +34,18 @@ class AgentLookup:
         self._clock = clock
         self._unknown: OrderedDict[str, float] = OrderedDict()
         self.limit = RateLimit(burst=LOOKUPS_PER_S, per_s=LOOKUPS_PER_S)
+        self.failures = 0
+        """The number of lookups that the engine did not answer."""
 
     async def find(self, identity: str) -> Agent | None:
-        """The live agent of that id; None while the engine is away."""
+        """The live agent of that id; None when there is none. `FabricError` when the engine cannot be asked now."""
         if (agent := self._table.agent(identity)) is not None or not identity.isdigit() or len(identity) > 8:
             return agent
-        if self._is_held_back(f"id:{identity}"):
-            return None
-        return await self._ask(f"id:{identity}", identity)
+        return await self._look_up(f"id:{identity}", partial(self._read_agent, identity))
 
     async def find_address(self, ip: str) -> Agent | None:
-        """The live agent with exactly this single address; None while the engine is away."""
-        if (agent := self._table.by_address(ip)) is not None or self._is_held_back(f"ip:{ip}"):
-            return agent
-        try:
-            self._sync.demand_attached()
-            claim = await (await self._sync.bucket()).get(model.address_key(ip))
-            identity = model.decode_claim(claim.value).id if claim is not None else None
-        except (FabricError, PeerError):
-            return None
-        if identity is None:
-            self._note_unknown(f"ip:{ip}")
-            return None
-        return await self._ask(f"ip:{ip}", identity)
+        """The live agent with exactly this single address; otherwise as `find`."""
+        return self._table.by_address(ip) or await self._look_up(f"ip:{ip}", partial(self._read_address, ip))
 
     async def claimant(self, claim_key: str) -> Agent | None:
         """The live agent that holds a name or an address according to the engine."""
@@ -69,25 +60,34 @@ class AgentLookup:
         agent = model.decode_agent(record.value, record.revision)
         return agent if claim_key in model.claims_of(agent) and not agent.removed else None
 
-    async def _ask(self, key: str, identity: str) -> Agent | None:
+    async def _look_up(self, key: str, read: Callable[[], Awaitable[Agent | None]]) -> Agent | None:
+        now, unknown_since = self._clock.monotonic(), self._unknown.get(key)
+        if unknown_since is not None and now - unknown_since < UNKNOWN_FOR_S:
+            return None
+        if not self.limit.allows("engine", now):
+            raise EngineAway(f"more than {LOOKUPS_PER_S} agents are looked up in a second")
         try:
             self._sync.demand_attached()
-            entry = await (await self._sync.bucket()).get(model.agent_key(identity))
+            agent = await read()
         except FabricError:
-            return None
-        if entry is not None:
-            self._table.take_entry(entry)
-        agent = self._table.agent(identity)
+            self.failures += 1
+            raise
         if agent is None:
             self._note_unknown(key)
         return agent
 
-    def _is_held_back(self, key: str) -> bool:
-        now = self._clock.monotonic()
-        since = self._unknown.get(key)
-        if since is not None and now - since < UNKNOWN_FOR_S:
-            return True
-        return not self.limit.allows("engine", now)
+    async def _read_agent(self, identity: str) -> Agent | None:
+        entry = await (await self._sync.bucket()).get(model.agent_key(identity))
+        if entry is not None:
+            self._table.take_entry(entry)
+        return self._table.agent(identity)
+
+    async def _read_address(self, ip: str) -> Agent | None:
+        claim = await (await self._sync.bucket()).get(model.address_key(ip))
+        try:
+            return await self._read_agent(model.decode_claim(claim.value).id) if claim is not None else None
+        except PeerError as error:
+            raise FabricError(f"the entry of this address is damaged: {error.reason}") from error
 
     def _note_unknown(self, key: str) -> None:
         self._unknown[key] = self._clock.monotonic()

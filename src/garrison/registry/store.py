@@ -117,11 +117,11 @@ class Registry(AgentTable):
         return self.sync.kept()
 
     async def find(self, identity: str) -> Agent | None:
-        """The live agent of that id, from memory or from the engine; None while the engine is away."""
+        """See `AgentLookup.find`."""
         return await self.lookup.find(identity)
 
     async def find_address(self, ip: str) -> Agent | None:
-        """The live agent with that address, from memory or from the engine; None while the engine is away."""
+        """See `AgentLookup.find_address`."""
         return await self.lookup.find_address(ip)
 
     async def enroll(self, order: EnrollOrder) -> Agent:

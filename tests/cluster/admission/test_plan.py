@@ -141,3 +141,32 @@ def test_the_doors_hear_of_each_change_once(tmp_path: Path, monkeypatch: pytest.
 def test_an_unknown_disk_closes_nothing(tmp_path: Path) -> None:
     assert admission_serve.free_bytes(tmp_path) is not None
     assert admission_serve.free_bytes(tmp_path / "absent") is None
+
+
+def test_a_node_that_is_cut_off_closes_after_a_failed_lookup_and_opens_between(tmp_path: Path) -> None:
+    async def play() -> None:
+        clock, server, is_cut_off, failures = FakeClock(), FakeServer(), False, 0
+        admission = Admission(
+            server, tmp_path, AdmissionLimits(low_disk_bytes=0), clock, outputs_work=lambda: True,
+            engine_works=lambda: not is_cut_off, publish=lambda text: None, failed_lookups=lambda: failures,
+        )  # fmt: skip
+
+        async def closed_seconds(count: int, failures_per_s: int) -> list[int]:
+            nonlocal failures
+            closed = []
+            for second in range(count):
+                failures += failures_per_s
+                admission.update()
+                closed += [second] if admission.reasons() else []
+                await clock.advance(1)
+            return closed
+
+        assert await closed_seconds(5, failures_per_s=1) == [], "a slow engine closes nothing"
+        is_cut_off = True
+        assert await closed_seconds(100, failures_per_s=0) == [], "known agents get in"
+        assert await closed_seconds(40, failures_per_s=1) == [*range(15), *range(35, 40)]
+        is_cut_off = False
+        assert await closed_seconds(1, failures_per_s=0) == []
+        assert not any(word.startswith("shut") for word in server.told), "the connected agents stay"
+
+    asyncio.run(play())

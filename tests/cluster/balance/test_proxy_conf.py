@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 from collections.abc import Callable, Sequence
@@ -24,20 +25,23 @@ from garrison.ground.errors import Refused
 Make = Callable[[Sequence[BalancedNode], BalancerOptions], str]
 
 NODES = [
-    BalancedNode(name="worker-1", address="127.0.1.210"),
+    BalancedNode(name="worker-1", address="127.0.1.210", answers_checks=True, takes_udp=True),
     BalancedNode(name="worker-2", address="2001:db8::2", can_enroll=False),
 ]
+IPV6_NODES = [replace(NODES[0], address="::1"), replace(NODES[1], takes_udp=True)]
 
 
 def test_agents_go_everywhere_and_enrollment_where_it_can() -> None:
     text = nginx_conf(NODES, BalancerOptions(bind="127.0.1.120"))
-    assert text.count("server 127.0.1.210:1514 ") == 1 and text.count("server [2001:db8::2]:1514 ") == 1
+    assert text.count("server 127.0.1.210:1514 ") == 2 and text.count("server [2001:db8::2]:1514 ") == 1
     assert text.count("server 127.0.1.210:1515 ") == 1 and "[2001:db8::2]:1515" not in text
     assert "listen 127.0.1.120:1514;" in text and "proxy_protocol on" not in text
-    assert nginx_conf(NODES, BalancerOptions(send_proxy=True)).count("proxy_protocol on;") == 2
+    assert nginx_conf(NODES, BalancerOptions(send_proxy=True)).count("proxy_protocol on;") == 3
     text = haproxy_conf(NODES, BalancerOptions(send_proxy=True))
-    assert "server worker-2 [2001:db8::2]:1514 check inter 3s fall 2 rise 1 send-proxy-v2" in text
-    assert text.count(":1515 check inter 3s fall 2 rise 1 send-proxy-v2") == text.count(":1515 check") > 0
+    assert all(
+        line.endswith(" send-proxy-v2") for line in text.splitlines() if line.startswith("    server ")
+    )
+    assert "server worker-2 [2001:db8::2]:1514 " in text and "server worker-1 127.0.1.210:1515 " in text
     assert "[2001:db8::2]:1515" not in text
 
 
@@ -104,8 +108,38 @@ def test_haproxy_starts_under_any_limit_on_open_files() -> None:
     assert "maxconn" not in haproxy_conf(NODES, BalancerOptions())
 
 
+def test_nginx_takes_the_nodes_in_turn_because_a_broken_one_has_the_fewest_connections() -> None:
+    assert "least_conn;" not in nginx_conf(NODES, BalancerOptions())
+
+
+def test_nginx_listens_for_datagrams_only_where_a_node_takes_them() -> None:
+    udp = nginx_conf(NODES, BalancerOptions()).split("upstream garrison_agents_udp")[1]
+    assert "listen 0.0.0.0:1514 udp reuseport;" in udp and "[2001:db8::2]" not in udp
+    assert "udp" not in nginx_conf(NODES[1:], BalancerOptions())
+
+
+def test_haproxy_ends_connections_only_where_the_check_outlives_a_drain() -> None:
+    lines = haproxy_conf(NODES, BalancerOptions()).splitlines()
+    (ending,) = [line for line in lines if "on-marked-down shutdown-sessions" in line]
+    assert "server worker-1 " in ending and "check port 1515 " in ending
+
+
+@pytest.mark.parametrize("make", [nginx_conf, haproxy_conf])
+def test_the_text_does_not_depend_on_the_order_of_the_nodes(make: Make) -> None:
+    how = BalancerOptions(hash_by_client=True)
+    assert make(NODES, how) == make(NODES[::-1], how)
+
+
+def test_a_server_keeps_its_id_when_other_nodes_come_and_no_two_share_one() -> None:
+    def ids(names: list[str]) -> dict[str, str]:
+        nodes = [BalancedNode(name=name, address="10.0.0.1") for name in names]
+        return dict(re.findall(r"server (\S+) \S+ id (\d+)", haproxy_conf(nodes, BalancerOptions())))
+
+    assert ids(["b", "c"]).items() < ids(["a", "b", "c"]).items()
+    assert len(set(ids([f"node{number}" for number in range(3000)]).values())) == 3000
+
+
 def test_agents_go_to_the_emptiest_node_or_always_to_the_same() -> None:
-    assert "least_conn;" in nginx_conf(NODES, BalancerOptions())
     assert "hash $remote_addr consistent;" in nginx_conf(NODES, BalancerOptions(hash_by_client=True))
     assert "balance leastconn" in haproxy_conf(NODES, BalancerOptions())
     assert "balance source" in haproxy_conf(NODES, BalancerOptions(hash_by_client=True))
@@ -133,7 +167,7 @@ def test_without_nodes_there_is_nothing_to_balance() -> None:
     ("nodes", "how"),
     [
         (NODES, BalancerOptions(bind="127.0.1.121")),
-        (NODES, BalancerOptions(bind="::1", hash_by_client=True, send_proxy=True)),
+        (IPV6_NODES, BalancerOptions(bind="::1", hash_by_client=True, send_proxy=True)),
         (NODES[1:], BalancerOptions(bind="127.0.1.121")),
         ([NODES[0], replace(NODES[1], closed="this node is drained: so it is")], BalancerOptions()),
     ],
@@ -154,12 +188,14 @@ def test_nginx_takes_the_configuration(
 @pytest.mark.skipif(
     shutil.which("haproxy", path="/usr/sbin:/usr/bin") is None, reason="haproxy is not installed"
 )
-@pytest.mark.parametrize("how", [BalancerOptions(), BalancerOptions(hash_by_client=True, send_proxy=True)])
+@pytest.mark.parametrize(
+    "how", [BalancerOptions(), BalancerOptions(bind="::", hash_by_client=True, send_proxy=True)]
+)
 def test_haproxy_takes_the_configuration(how: BalancerOptions, tmp_path: Path) -> None:
     haproxy = shutil.which("haproxy", path="/usr/sbin:/usr/bin")
     assert haproxy is not None
     conf = tmp_path / "haproxy.cfg"
-    nodes = [NODES[0], replace(NODES[1], closed="this node is drained: so it is")]
+    nodes = [*IPV6_NODES, replace(NODES[0], name="w.3", closed="this node is drained: so it is")]
     conf.write_text(haproxy_conf(nodes, replace(how, folder=tmp_path)))
     done = subprocess.run([haproxy, "-c", "-f", conf], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr

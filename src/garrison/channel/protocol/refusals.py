@@ -10,6 +10,7 @@ import logging
 
 from garrison.channel.protocol.effects import ChannelLogLine
 from garrison.channel.protocol.foreign_protocols import hint
+from garrison.ground.log import printable
 from garrison.registry.model import Agent
 from garrison.wire import agent_message
 from garrison.wire.agent_message import ById, CipherMethod, OpenedMessage, OpenFailure
@@ -39,6 +40,19 @@ def unknown_agent(envelope: bytes, source: str) -> ChannelLogLine:
             hint(envelope)
             or "No agent is registered with this address: delete client.keys there to enroll it."
         )
+    return ChannelLogLine(logging.WARNING, text)
+
+
+def not_looked_up(envelope: bytes, source: str, reason: str) -> ChannelLogLine:
+    """The agent is not in this node's view, and the cluster could not be asked."""
+    kind = agent_message.classify(envelope)
+    if not isinstance(kind, ById) and hint(envelope):
+        return unknown_agent(envelope, source)
+    agent = f"Agent {kind.id}" if isinstance(kind, ById) else "The agent"
+    text = (
+        f"{agent} at '{source}' could not be looked up: {printable(reason, 200)}. "
+        "Leave its key as it is: it connects to another node, or to this one when the cluster answers again."
+    )
     return ChannelLogLine(logging.WARNING, text)
 
 

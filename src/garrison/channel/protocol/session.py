@@ -2,6 +2,7 @@
 
     receive(data) ──▶ [Effect ...]            the driver carries them out in order
     known(agent), bound(ok), greeted(ok)      its answers to FindAgent, Bind and AdmitAgent
+    lookup_failed(reason)                     another answer to FindAgent: the cluster could not be asked
     challenge(counter)                        its answer to ChallengeAgent
     turned_away(why)                          another answer to Bind: this node does not serve the agent now
     go_on()                                   its answer to MoreWaiting
@@ -237,6 +238,13 @@ class ChannelSession:
         else:
             effects = self._read_agent_envelope(agent, envelope, now, at)
         return effects + self._process(now, at)
+
+    def lookup_failed(self, reason: str, now: float, at: float) -> list[Effect]:
+        """The other answer to `FindAgent`: the agent may exist, but this node cannot tell."""
+        assert self._waiting is _Waiting.KNOWN and self._held is not None
+        envelope, _ = self._held
+        self._waiting, self._held = _Waiting.NOTHING, None
+        return self._end(refusals.not_looked_up(envelope, self._source, reason)) + self._process(now, at)
 
     def challenge(self, counter: str) -> list[Effect]:
         """The answer to `ChallengeAgent`: sends a request with this number, which a recording cannot answer."""

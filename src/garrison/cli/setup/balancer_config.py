@@ -29,7 +29,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--hash-by-client",
         action="store_true",
-        help="choose the node by the agent's address, not by the fewest connections",
+        help="always give an agent's address the same node; agents then cannot be rebalanced",
     )
     parser.add_argument(
         "--no-load-module", action="store_true", help="for an nginx with a built-in stream module"

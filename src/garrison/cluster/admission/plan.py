@@ -28,6 +28,14 @@ REOPEN_FREE_SHARE = 50
 """A full node opens again when one in this many places is free. Halved, it stays closed for longer; doubled, it opens
 and closes more often."""
 
+CUT_OFF_CLOSED_S = 15.0
+"""A node that is cut off closes its port for this time after an agent that it could not look up. The agent tries again
+after 10 s by default, and a balancer passes a refused connection to another node."""
+
+CUT_OFF_OPEN_S = 20.0
+"""The port then stays open for this time, so that the agents that the node knows get in also when all nodes are cut off.
+It is longer than one `retry_interval` and nginx's `fail_timeout` together."""
+
 
 class Reason(Enum):
     """Why a node accepts no agents. Operators read the text; the part after the colon is the remedy."""
@@ -37,6 +45,7 @@ class Reason(Enum):
     FULL = "it serves as many agents as it may: add a node, or raise garrison.most_agents and the limit of open files"
     DRAINING = "this node is drained: garrison cluster undrain opens it again"
     ENGINE = "the cluster engine is away for too long: look at the network and at the engine members"
+    CUT_OFF = "it is cut off and cannot look up new agents: look at the network and at the engine members"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -53,6 +62,8 @@ class NodeCondition:
     max_agents: int = 0
     """0 means no limit."""
     engine_away_since: float | None = None
+    lookup_failed_at: float | None = None
+    """The failed lookup that began the last closing for `Reason.CUT_OFF`; see `may_close_for_lookup`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -74,6 +85,7 @@ def reasons(
         (Reason.FULL, _full(condition, Reason.FULL in before)),
         (Reason.DRAINING, condition.is_draining),
         (Reason.ENGINE, _engine(condition, limits)),
+        (Reason.CUT_OFF, _cut_off(condition)),
     )
     return tuple(reason for reason, holds in held if holds)
 
@@ -106,3 +118,17 @@ def _engine(condition: NodeCondition, limits: AdmissionLimits) -> bool:
     if condition.engine_away_since is None or not limits.engine_away_s:
         return False
     return condition.now - condition.engine_away_since >= limits.engine_away_s
+
+
+def _cut_off(condition: NodeCondition) -> bool:
+    if condition.engine_away_since is None or condition.lookup_failed_at is None:
+        return False
+    return condition.now - condition.lookup_failed_at < CUT_OFF_CLOSED_S
+
+
+def may_close_for_lookup(last_closed_at: float | None, now: float) -> bool:
+    """Return True when a failed lookup may close the port of a node that is cut off.
+
+    Anybody can cause a failed lookup, so the port opens for known agents between two closings.
+    """
+    return last_closed_at is None or now - last_closed_at >= CUT_OFF_CLOSED_S + CUT_OFF_OPEN_S

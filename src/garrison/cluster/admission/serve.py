@@ -8,7 +8,13 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Protocol
 
-from garrison.cluster.admission.plan import AdmissionLimits, NodeCondition, Reason, reasons
+from garrison.cluster.admission.plan import (
+    AdmissionLimits,
+    NodeCondition,
+    Reason,
+    may_close_for_lookup,
+    reasons,
+)
 from garrison.ground.clock import Clock
 from garrison.ground.tasks import Stop, every
 
@@ -18,9 +24,9 @@ CHECK_EVERY_S = 1.0
 """Halved, the checks cost twice as much; doubled, a full disk is noticed later and more alerts wait."""
 
 
-KEEPS_ITS_AGENTS = frozenset({Reason.DRAINING, Reason.FULL})
-"""Reasons that only stop new agents. A drained node moves its agents in batches (see `garrison.cluster.drain`), and a
-full node keeps them."""
+KEEPS_ITS_AGENTS = frozenset({Reason.DRAINING, Reason.FULL, Reason.CUT_OFF})
+"""Reasons that only stop new agents. A drained node moves its agents in batches (see `garrison.cluster.drain`), and
+the others keep them."""
 
 
 class AdmittingServer(Protocol):
@@ -50,8 +56,12 @@ class Admission:
         outputs_work: Callable[[], bool],
         engine_works: Callable[[], bool],
         publish: Callable[[str], None],
+        failed_lookups: Callable[[], int] = lambda: 0,
     ) -> None:
-        """`publish` gets the reasons for the other nodes to see; an empty text when the node is open."""
+        """`publish` gets the reasons for the other nodes to see; an empty text when the node is open.
+
+        `failed_lookups` counts the agents that could not be looked up since the start.
+        """
         self._server = server
         self._logs = logs
         self._limits = limits
@@ -59,6 +69,9 @@ class Admission:
         self._outputs_work = outputs_work
         self._engine_works = engine_works
         self._publish = publish
+        self._failed_lookups = failed_lookups
+        self._seen_failed_lookups = 0
+        self._lookup_failed_at: float | None = None
         self._reasons: tuple[Reason, ...] = ()
         self._outputs_fail_since: float | None = None
         self._outputs_work_since: float | None = None
@@ -111,10 +124,14 @@ class Admission:
             self._outputs_work_since = None
             if self._outputs_fail_since is None:
                 self._outputs_fail_since = now
+        seen_before, self._seen_failed_lookups = self._seen_failed_lookups, self._failed_lookups()
         if self._engine_works():
-            self._engine_away_since = None
-        elif self._engine_away_since is None:
-            self._engine_away_since = now
+            self._engine_away_since = self._lookup_failed_at = None
+        else:
+            if self._engine_away_since is None:
+                self._engine_away_since = now
+            if self._seen_failed_lookups > seen_before and may_close_for_lookup(self._lookup_failed_at, now):
+                self._lookup_failed_at = now
         return NodeCondition(
             now=now,
             outputs_fail_since=self._outputs_fail_since,
@@ -124,6 +141,7 @@ class Admission:
             agents=self._server.connected(),
             max_agents=self._server.max_agents(),
             engine_away_since=self._engine_away_since,
+            lookup_failed_at=self._lookup_failed_at,
         )
 
 

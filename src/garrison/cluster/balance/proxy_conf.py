@@ -1,13 +1,14 @@
 """Writes nginx and HAProxy configurations for the agents' ports of all nodes. Pure.
 
-Agents connect to any node, and enrollment goes to every node that offers it. When a node does not accept a connection
-within a few seconds, the balancer leaves it out for a while and uses another one. A node that is down or closed for the
-moment is therefore listed too, with a comment.
+Agents connect to any node, and enrollment goes to every node that offers it. A node that is down or closed for the moment
+is listed too, with a comment, because the balancer notices its return. The text depends only on the set of nodes, so
+that it is the same under every master. docs/balancers.md has the reasons for each setting.
 """
 
 from __future__ import annotations
 
 import re
+import zlib
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,9 +16,13 @@ from pathlib import Path
 from garrison.config.sections.checks import is_address, is_host
 from garrison.ground.errors import Refused
 from garrison.ground.log import printable
+from garrison.wire import health_check
 
 STREAM_MODULE = "/usr/lib/nginx/modules/ngx_stream_module.so"
 """The path of the module in Debian's package libnginx-mod-stream."""
+
+MAX_SERVER_ID = 500_000
+"""HAProxy multiplies a server's id by 4,096 in 32 bits for its hash. Backup servers have the ids above this one."""
 
 _NAME = re.compile(r"[A-Za-z0-9_.-]{1,128}")
 _FOLDER_SIGNS = frozenset("/_.+@:=,~-")
@@ -32,6 +37,9 @@ class BalancedNode:
     agent_port: int = 1514
     enroll_port: int = 1515
     can_enroll: bool = True
+    answers_checks: bool = False
+    takes_udp: bool = False
+    """Both as in `NodeInfo`."""
     closed: str = ""
     """Why the node gets no agents until an operator changes that; it is listed as switched off. Empty when it gets
     agents."""
@@ -46,8 +54,8 @@ class BalancerOptions:
     """The options of the balancer.
 
     `folder` is for the pid and log files, so that any user can run the balancer. `load_module` is False for an nginx
-    with a built-in stream module. With `hash_by_client`, an agent always gets the same node; without it, the node with
-    the fewest connections.
+    with a built-in stream module. With `hash_by_client`, an agent always gets the same node; without it, nginx takes
+    the nodes in turn, and HAProxy takes the node with the fewest connections.
     """
 
     bind: str = "0.0.0.0"
@@ -60,7 +68,7 @@ class BalancerOptions:
 
 
 def _checked(nodes: Sequence[BalancedNode], how: BalancerOptions) -> list[BalancedNode]:
-    """Return the nodes; `Refused` when a value cannot stand in a configuration file."""
+    """Return the nodes by name; `Refused` when a value cannot stand in a configuration file."""
     if not nodes:
         raise Refused("no node is alive: there is nothing to balance")
     for node in nodes:
@@ -86,7 +94,7 @@ def _checked(nodes: Sequence[BalancedNode], how: BalancerOptions) -> list[Balanc
         char.isalnum() or char in _FOLDER_SIGNS for char in str(how.folder)
     ):
         raise Refused("the folder's name cannot be used in a balancer's configuration")
-    return list(nodes)
+    return sorted(nodes, key=lambda node: node.name)
 
 
 def _is_plain_host(text: str) -> bool:
@@ -102,10 +110,7 @@ def nginx_conf(nodes: Sequence[BalancedNode], how: BalancerOptions) -> str:
     """Return a complete `nginx.conf` for `nginx -c FILE`."""
     members = _checked(nodes, how)
     agents = "\n".join(_nginx_server(node, node.agent_port, node.closed) for node in members)
-    proxy = "        proxy_protocol on;\n" if how.send_proxy else ""
     load = f"load_module {STREAM_MODULE};\n" if how.load_module else ""
-    method = "hash $remote_addr consistent" if how.hash_by_client else "least_conn"
-    chosen = "each always to the same node" if how.hash_by_client else "to the node with the fewest"
     return f"""\
 # nginx in front of a Garrison cluster: {len(members)} nodes. Made by: garrison balancer-config nginx
 {load}worker_processes auto;
@@ -118,25 +123,69 @@ events {{
 }}
 
 stream {{
-    # Agents: long connections, {chosen}.
+    # Agents: long connections.
     # A node that refuses once is left out for 5 seconds; the connection goes to another one.
     upstream garrison_agents {{
-        # all workers count the connections of a node together
+        # all workers share the turn and the failures
         zone garrison_agents 256k;
-        {method};
+{_nginx_method(how)}
 {agents}
     }}
 
     server {{
-        listen {_at(how.bind, how.agent_port)};
+        {_nginx_listen(how, how.agent_port)};
         proxy_pass garrison_agents;
         proxy_connect_timeout 2s;
         # longer than any pause between two signs of life of an agent
         proxy_timeout 1h;
         proxy_socket_keepalive on;
         proxy_next_upstream on;
-{proxy}    }}
-{_nginx_enrollment(members, how)}}}
+{_nginx_proxy(how)}    }}
+{_nginx_udp(members, how)}{_nginx_enrollment(members, how)}}}
+"""
+
+
+def _nginx_method(how: BalancerOptions) -> str:
+    if how.hash_by_client:
+        return (
+            "        # Each address always gets the same node. nginx has no health check, so a frozen node keeps its\n"
+            "        # addresses, and garrison cluster rebalance can move no agent.\n"
+            "        hash $remote_addr consistent;"
+        )
+    return "        # The nodes take turns. Do not add least_conn: a broken node has the fewest connections."
+
+
+def _nginx_listen(how: BalancerOptions, port: int, options: str = "") -> str:
+    return f"listen {_at(how.bind, port)}{options}{' ipv6only=off' if how.bind == '::' else ''}"
+
+
+def _nginx_proxy(how: BalancerOptions) -> str:
+    return "        proxy_protocol on;\n" if how.send_proxy else ""
+
+
+def _nginx_udp(nodes: list[BalancedNode], how: BalancerOptions) -> str:
+    listening = [node for node in nodes if node.takes_udp]
+    if not listening:
+        return ""
+    servers = "\n".join(
+        _nginx_server(node, node.agent_port, node.closed, left_out_s=60) for node in listening
+    )
+    return f"""
+    # Agents over UDP: one session for each source port. An agent takes a new port when it connects again.
+    # nginx counts a closed port only when its session ends; the node is then left out for 60 seconds.
+    upstream garrison_agents_udp {{
+        zone garrison_agents_udp 256k;
+{_nginx_method(how)}
+{servers}
+    }}
+
+    server {{
+        # reuseport keeps all datagrams of an agent in one worker, and so at one node
+        {_nginx_listen(how, how.agent_port, " udp reuseport")};
+        proxy_pass garrison_agents_udp;
+        # must be longer than the agents' <notify_time>, which is 20 seconds by default
+        proxy_timeout 30s;
+{_nginx_proxy(how)}    }}
 """
 
 
@@ -145,7 +194,6 @@ def _nginx_enrollment(nodes: list[BalancedNode], how: BalancerOptions) -> str:
     if not enrolling:
         return "\n    # Enrollment: no node offers it.\n"
     servers = "\n".join(_nginx_server(node, node.enroll_port) for node in enrolling)
-    proxy = "        proxy_protocol on;\n" if how.send_proxy else ""
     return f"""
     # Enrollment: short TLS connections, passed through as they are.
     upstream garrison_enrollment {{
@@ -154,20 +202,20 @@ def _nginx_enrollment(nodes: list[BalancedNode], how: BalancerOptions) -> str:
     }}
 
     server {{
-        listen {_at(how.bind, how.enroll_port)};
+        {_nginx_listen(how, how.enroll_port)};
         proxy_pass garrison_enrollment;
         proxy_connect_timeout 2s;
         proxy_timeout 30s;
         proxy_next_upstream on;
-{proxy}    }}
+{_nginx_proxy(how)}    }}
 """
 
 
-def _nginx_server(node: BalancedNode, port: int, closed: str = "") -> str:
+def _nginx_server(node: BalancedNode, port: int, closed: str = "", left_out_s: int = 5) -> str:
     why = closed or node.note
     mark, summary = " down" if closed else "", f", {printable(why)}" if why else ""
-    server = f"server {_at(node.address, port)} max_fails=1 fail_timeout=5s{mark};  # {node.name}{summary}"
-    return f"        {_comment_sign(node)}{server}"
+    server = f"server {_at(node.address, port)} max_fails=1 fail_timeout={left_out_s}s{mark};"
+    return f"        {_comment_sign(node)}{server}  # {node.name}{summary}"
 
 
 def _comment_sign(node: BalancedNode) -> str:
@@ -181,15 +229,19 @@ def _comment_sign(node: BalancedNode) -> str:
 def haproxy_conf(nodes: Sequence[BalancedNode], how: BalancerOptions) -> str:
     """Return a complete `haproxy.cfg` for `haproxy -f FILE`."""
     members = _checked(nodes, how)
-    proxy = " send-proxy-v2" if how.send_proxy else ""
-    agents = "\n".join(
-        _haproxy_server(node, node.agent_port) + proxy + _haproxy_mark(node, node.closed) for node in members
+    ids = _server_ids(members)
+    agents = "\n".join(_haproxy_agent_server(node, ids[node.name], how) for node in members)
+    backups = "".join(
+        _haproxy_backup(node, ids[node.name] + MAX_SERVER_ID, how) for node in members if node.answers_checks
     )
+    if backups:
+        backups = f"    # While all nodes are cut off, they still serve the agents that they know.\n{backups}"
     method = "source\n    hash-type consistent" if how.hash_by_client else "leastconn"
     chosen = "each always to the same node" if how.hash_by_client else "to the node with the fewest"
+    udp = "# HAProxy passes no UDP: agents that use it need nginx, or a list of servers.\n"
     return f"""\
 # HAProxy in front of a Garrison cluster: {len(members)} nodes. Made by: garrison balancer-config haproxy
-global
+{udp if any(node.takes_udp for node in members) else ""}global
     # as many connections as the limit on open files (ulimit -n) allows, at two for each agent
     pidfile {how.folder}/haproxy.pid
     log stdout format raw local0 notice
@@ -199,34 +251,70 @@ defaults
     log global
     timeout connect 2s
     timeout check 2s
-    retries 2
-    option redispatch
+    retries 3
+    option redispatch 1
+    default-server inter 2s fastinter 1s fall 3 rise 1 weight 100 agent-inter 1s
 
 # Agents: long connections, {chosen}.
-# A node is left out after two failed checks, and is back after a good one.
+# The checks ask the enrollment port, because a drained or full node closes the agents' port and keeps its agents.
+# A node that misses three pings loses its connections. A node that answers the weight 0% only gets no new ones.
 listen garrison_agents
-    bind {_at(how.bind, how.agent_port)}
+    {_haproxy_bind(how, how.agent_port)}
     balance {method}
+    option allbackups
     option clitcpka
     option srvtcpka
     timeout client 1h
     timeout server 1h
+    option tcp-check
+    tcp-check send-binary {health_check.FRAMED_PING.hex()}  # the framed ping
+    tcp-check expect binary {health_check.FRAMED_PONG.hex()}
 {agents}
-{_haproxy_enrollment(members, how)}"""
+{backups}{_haproxy_enrollment(members, how)}"""
+
+
+def _server_ids(nodes: list[BalancedNode]) -> dict[str, int]:
+    """Return an id for each node that follows from its name, because HAProxy's hash uses the ids."""
+    ids: dict[str, int] = {}
+    for node in nodes:
+        server_id = zlib.crc32(node.name.encode()) % MAX_SERVER_ID + 1
+        while server_id in ids.values():
+            server_id = server_id % MAX_SERVER_ID + 1
+        ids[node.name] = server_id
+    return ids
+
+
+def _haproxy_bind(how: BalancerOptions, port: int) -> str:
+    return f"bind {_at(how.bind, port)}{' v4v6' if how.bind == '::' else ''}"
+
+
+def _haproxy_agent_server(node: BalancedNode, server_id: int, how: BalancerOptions) -> str:
+    """Return the line of a node. One that answers no checks on its enrollment port never loses its connections."""
+    options = f"id {server_id} check"
+    if node.answers_checks:
+        weight = _haproxy_weight_check(node, health_check.AGENTS_WEIGHT)
+        options += f" port {node.enroll_port} on-marked-down shutdown-sessions {weight}"
+    return _haproxy_server(node, node.name, node.agent_port, options, how) + _haproxy_mark(node, node.closed)
+
+
+def _haproxy_backup(node: BalancedNode, server_id: int, how: BalancerOptions) -> str:
+    options = f"id {server_id} check backup"
+    return _haproxy_server(node, f"{node.name}:backup", node.agent_port, options, how) + "\n"
+
+
+def _haproxy_weight_check(node: BalancedNode, request: bytes) -> str:
+    return f'agent-check agent-port {node.enroll_port} agent-send "{request.decode().strip()}\\n"'
 
 
 def _haproxy_enrollment(nodes: list[BalancedNode], how: BalancerOptions) -> str:
     enrolling = [node for node in nodes if node.can_enroll]
     if not enrolling:
         return "\n# Enrollment: no node offers it.\n"
-    proxy = " send-proxy-v2" if how.send_proxy else ""
-    servers = "\n".join(
-        _haproxy_server(node, node.enroll_port) + proxy + _haproxy_mark(node) for node in enrolling
-    )
+    servers = "\n".join(_haproxy_enrollment_server(node, how) for node in enrolling)
     return f"""
 # Enrollment: short TLS connections, passed through as they are.
 listen garrison_enrollment
-    bind {_at(how.bind, how.enroll_port)}
+    {_haproxy_bind(how, how.enroll_port)}
     balance roundrobin
     timeout client 30s
     timeout server 30s
@@ -234,10 +322,18 @@ listen garrison_enrollment
 """
 
 
-def _haproxy_server(node: BalancedNode, port: int) -> str:
-    return (
-        f"    {_comment_sign(node)}server {node.name} {_at(node.address, port)} check inter 3s fall 2 rise 1"
-    )
+def _haproxy_enrollment_server(node: BalancedNode, how: BalancerOptions) -> str:
+    options = "check"
+    if node.answers_checks:
+        options = (
+            f"track garrison_agents/{node.name} {_haproxy_weight_check(node, health_check.ENROLLMENT_WEIGHT)}"
+        )
+    return _haproxy_server(node, node.name, node.enroll_port, options, how) + _haproxy_mark(node)
+
+
+def _haproxy_server(node: BalancedNode, name: str, port: int, options: str, how: BalancerOptions) -> str:
+    proxy = " send-proxy-v2" if how.send_proxy else ""
+    return f"    {_comment_sign(node)}server {name} {_at(node.address, port)} {options}{proxy}"
 
 
 def _haproxy_mark(node: BalancedNode, closed: str = "") -> str:

@@ -33,6 +33,8 @@ def known_of(node_info: NodeInfo) -> NodeInfo:
         enroll_port=node_info.enroll_port,
         history_since=node_info.history_since,
         can_enroll=node_info.can_enroll,
+        answers_checks=node_info.answers_checks,
+        takes_udp=node_info.takes_udp,
     )
 
 

@@ -38,6 +38,10 @@ class NodeInfo:
     agent_port: _Port = 1514
     enroll_port: _Port = 1515
     can_enroll: bool = True
+    answers_checks: bool = False
+    """True when its enrollment port answers the health checks of balancers. Nodes of 0.3.0 do not."""
+    takes_udp: bool = False
+    """True when its agents' port also takes datagrams."""
     is_member: bool = False
     config_digest: _Text = ""
     closed: _Text = ""

@@ -1,0 +1,29 @@
+"""The health checks of a load balancer, as the enrollment port answers them. Pure.
+
+    05 00 00 00 "#ping"      05 00 00 00 "#pong"     the node runs
+    "weight agents\\n"        "100%\\n" or "0%\\n"       whether it shall get new agents
+    "weight enrollment\\n"    the same                whether it shall get enrollments
+
+The weights are answers to HAProxy's `agent-check`. The agents' port cannot answer for a node that keeps its agents but
+takes no new ones, because such a node closes that port. Source: docs/balancers.md.
+"""
+
+from __future__ import annotations
+
+from garrison.wire.agent_frame import encode_frame
+from garrison.wire.agent_message import PING, PONG
+
+FRAMED_PING, FRAMED_PONG = encode_frame(PING), encode_frame(PONG)
+AGENTS_WEIGHT, ENROLLMENT_WEIGHT = b"weight agents\n", b"weight enrollment\n"
+
+REQUESTS = (FRAMED_PING, AGENTS_WEIGHT, ENROLLMENT_WEIGHT)
+
+
+def is_incomplete(data: bytes) -> bool:
+    """True when `data` is the beginning of a request, and more bytes must follow."""
+    return any(request.startswith(data) and request != data for request in REQUESTS)
+
+
+def encode_weight(*, is_wanted: bool) -> bytes:
+    """The answer to a request for a weight."""
+    return b"100%\n" if is_wanted else b"0%\n"

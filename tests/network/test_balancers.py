@@ -1,0 +1,151 @@
+"""Agents behind a real nginx and a real HAProxy reach a working node, whatever is wrong with another one."""
+
+from __future__ import annotations
+
+import itertools
+import time
+import zlib
+from collections.abc import Iterable
+
+import pytest
+
+from tests.network.site import Host, Site
+
+STOCK = "garrison.receipts=0\n"
+"""An agent with this option notices a dead connection only after `time-reconnect`, as a stock agent does."""
+
+
+def start_nodes(site: Site, *, workers: int = 1, protocol: str = "tcp", internal: str = "") -> list[Host]:
+    """Start the master m1 and the workers w1, w2, ...; `internal` are the internal options of the workers."""
+    master = site.host("m1")
+    nodes = [site.manager("m1", "--nodes", master.address)]
+    for number in range(1, workers + 1):
+        nodes.append(site.manager(f"w{number}", "--node-type", "worker", "--nodes", master.address))
+        set_internal(nodes[-1], internal)
+    for node in nodes:
+        node.configure("remote", protocol=protocol)
+    site.start(*nodes)
+    site.wait_for_cluster(*nodes)
+    return nodes
+
+
+def set_internal(host: Host, lines: str) -> None:
+    with (host.home / "etc/local_internal_options.conf").open("a") as file:
+        file.write(lines)
+
+
+def start_generated(site: Site, master: Host, kind: str, *options: str) -> Host:
+    """Start the balancer `lb` with the output of `garrison balancer-config`."""
+    done = master.garrison("balancer-config", kind, "--folder", str(site.host("lb").home), *options)
+    assert done.returncode == 0, done.stderr
+    return (site.nginx if kind == "nginx" else site.haproxy)("lb", done.stdout)
+
+
+def start_hand_written(site: Site, method: str, nodes: Iterable[Host]) -> Host:
+    """Start the nginx `lb` with the usual block of an operator, for both ports."""
+    addresses = [node.address for node in nodes]
+    blocks = [
+        f"upstream p{port} {{ {method} {''.join(f'server {address}:{port}; ' for address in addresses)}}}\n"
+        f"server {{ listen {port}; proxy_pass p{port}; }}"
+        for port in (1514, 1515)
+    ]
+    return site.nginx_with_stream("lb", "\n".join(blocks))
+
+
+def make_agents(site: Site, names: Iterable[str], internal: str = "") -> list[Host]:
+    """Create agents that know only the balancer. They have the default times, but connect at once after enrollment."""
+    agents = [site.agent(name, site.host("lb").address) for name in names]
+    for agent in agents:
+        agent.configure("enrollment", delay_after_enrollment="1")
+        set_internal(agent, internal)
+    return agents
+
+
+def connect(site: Site, master: Host, agents: list[Host]) -> dict[str, str]:
+    """Start the agents one after the other, and return the node of each."""
+    for agent in agents:
+        agent.start()
+        site.wait(lambda name=agent.name: name in master.active_agents(), what=f"{agent.name} is active")
+    return master.active_agents()
+
+
+def wait_for_lines(site: Site, agents: list[Host], nodes: list[Host], within_s: float) -> None:
+    """Wait until a new line of each agent is an alert on one of these nodes.
+
+    Lines are written again and again, because an agent without receipts loses those that it sends to a dead node.
+    """
+    began, mark, numbers = time.monotonic(), f"u{time.monotonic_ns()}", itertools.count()
+
+    def have_arrived() -> bool:
+        for agent in agents:
+            write_lines(agent, f"{mark}{agent.name}x", [next(numbers)])
+        return all(any(node.has_alert(f"{mark}{agent.name}x") for node in nodes) for agent in agents)
+
+    site.wait(have_arrived, within_s=within_s, what=f"lines of {[agent.name for agent in agents]}")
+    print(f"the lines arrived after {time.monotonic() - began:.1f} s")
+
+
+def write_lines(agent: Host, mark: str, numbers: Iterable[int]) -> None:
+    """Append failed logins, each from an address of its own, so that no rule against brute force joins them."""
+    with (agent.home / "auth.log").open("a") as file:
+        for number in numbers:
+            source = f"2001:db8:{number:x}:{zlib.crc32(mark.encode()) % 65536:x}::1"
+            file.write(
+                f"Jan  5 10:00:00 gate sshd[77]: Invalid user {mark}{number} from {source} port 4711\n"
+            )
+
+
+def cut_from_master(site: Site, worker: Host, master: Host) -> None:
+    site.network.drop(worker.name, f"ip saddr {master.address}")
+    site.network.drop(master.name, f"ip saddr {worker.address}")
+
+
+@pytest.mark.parametrize("balancer", ["nginx", "haproxy", "hand-written hash"])
+def test_new_agents_pass_a_worker_that_is_cut_off_and_its_own_agents_stay(site: Site, balancer: str) -> None:
+    master, worker = start_nodes(site, internal="garrison.acceptors=2\n" if balancer == "nginx" else "")
+    if balancer == "hand-written hash":
+        start_hand_written(site, "hash $remote_addr consistent;", [master, worker])
+    else:
+        start_generated(site, master, balancer)
+    agents = make_agents(site, [f"a{number}" for number in range(1, 7)])
+    places = connect(site, master, agents[:3])
+    served = [agent for agent in agents[:3] if places[agent.name] == "w1"]
+    assert served, places
+    cut_from_master(site, worker, master)
+    site.wait(lambda: "w1" not in master.nodes(), what="the master misses the worker")
+    site.start(*agents[3:])
+    wait_for_lines(site, agents[3:], [master], within_s=20 if balancer == "haproxy" else 60)
+    wait_for_lines(site, served, [worker], within_s=10)
+    assert not any("Lost connection" in agent.log() for agent in served)
+    assert "delete client.keys" not in worker.log()
+    if balancer == "hand-written hash":
+        assert "could not be looked up" in worker.log()
+
+
+def test_haproxy_keeps_the_agents_of_a_full_node_and_moves_those_of_a_frozen_one(site: Site) -> None:
+    master, worker = start_nodes(site, internal="garrison.most_agents=1\n")
+    start_generated(site, master, "haproxy", "--hash-by-client")
+    agents = make_agents(site, ["a1", "a2", "a3", "a4"], STOCK)
+    places = connect(site, master, agents)
+    (served,) = [agent for agent in agents if places[agent.name] == "w1"]
+    site.watch(lambda: "Lost connection" not in served.log(), for_s=10, what="the full node keeps its agent")
+    worker.freeze()
+    wait_for_lines(site, [served], [master], within_s=20)
+
+
+def test_haproxy_passes_known_agents_while_all_nodes_are_cut_off(site: Site) -> None:
+    master, worker = start_nodes(site)
+    start_generated(site, master, "haproxy")
+    agents = make_agents(site, ["a1", "a2"], STOCK)
+    assert set(connect(site, master, agents).values()) == {"m1", "w1"}
+    master.switch_off()
+    wait_for_lines(site, agents, [worker], within_s=20)
+
+
+def test_agents_leave_a_frozen_node_behind_nginx(site: Site) -> None:
+    master, *workers = start_nodes(site, workers=2)
+    start_generated(site, master, "nginx")
+    agents = make_agents(site, ["a1", "a2", "a3"])
+    assert set(connect(site, master, agents).values()) == {"m1", "w1", "w2"}
+    workers[0].freeze()
+    wait_for_lines(site, agents, [master, workers[1]], within_s=60)
