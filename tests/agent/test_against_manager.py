@@ -139,7 +139,7 @@ def test_a_recorded_session_reads_as_the_protocol_says(tmp_path: Path) -> None:
             said, heard = relay.connections[0]
             from_agent = decoded(bytes(said), WEB, is_agent=True)
             assert control.decode_from_agent(from_agent[0]) == control.Startup(
-                version="v4.14.7", wants_receipts=True
+                version="v4.14.7", wants_receipts=True, wants_heartbeats=True
             )
             events = [
                 event_line.decode_event(message) for message in from_agent if not control.is_control(message)

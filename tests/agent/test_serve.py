@@ -112,7 +112,7 @@ def test_a_session_from_hello_to_goodbye(tmp_path: Path, protocol: str, crypto: 
                 await until(lambda: "status='connected'" in state(home))
             await until(lambda: node.messages[-1] == control.SHUTDOWN)
         assert home.code == 0
-        assert node.messages[0] == b'#!-agent startup {"version":"v4.14.7"%b}' % (
+        assert node.messages[0] == b'#!-agent startup {"version":"v4.14.7"%b,"heartbeats":1}' % (
             b',"receipts":1' * (protocol == "tcp")
         )
         assert node.messages[1] == b"1:wazuh-agent:ossec: Agent started: 'web01->any'."

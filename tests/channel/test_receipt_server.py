@@ -69,7 +69,7 @@ def test_the_receipt_follows_the_writing_and_covers_invalid_events(tmp_path: Pat
         async with running(Node(tmp_path, journal=journal_in(tmp_path))) as node:
             agent = await StockAgent(WEB).connect(node.port)
             agent.send(control.encode_startup("v4.14.7", wants_receipts=True))
-            assert await agent.receive() == receipts.AGREED
+            assert await agent.receive() == receipts.Agreement.RECEIPTS.value
             agent.send(numbered(7, longest), b'#+","level":"00000' + b"1:log:x", numbered(8, b"no event"))
             for _ in range(2):
                 agent.keepalive()

@@ -111,8 +111,8 @@ class SimNode:
         self.presence = Presence(self.link, clock, node_info)
         self.events = EventCounter()
         self.coordinator = node_classes.coordinator(
-            self.link, self.presence, self.registry, self.status_table, self.shared, restricted_nodes, master=None,
-            guesses_groups=bool(config.internal.remoted_guess_agent_group),
+            self.link, self.presence, self.registry, self.status_table, self.shared, restricted_nodes, clock,
+            master=None, guesses_groups=bool(config.internal.remoted_guess_agent_group),
         )  # fmt: skip
         deps = AgentServerDependencies(
             keys=self.registry, bundles=self.shared, statuses=self.status_table, cluster=self.coordinator, events=self.events,
@@ -168,7 +168,15 @@ class SimNode:
         """Start, run and stop the parts in the order of `node.serve`."""
         middle, above = TaskSet("middle"), TaskSet("above")
         stop_middle, stop_above = Stop(), Stop()
-        for part in (self.status_table, self.registry, self.lease, self.presence, self.shared, self.drains):
+        for part in (
+            self.status_table,
+            self.registry,
+            self.lease,
+            self.presence,
+            self.shared,
+            self.drains,
+            self.coordinator,
+        ):
             middle.start(part.run(stop_middle), name=type(part).__name__)
         deadline = self.clock.monotonic() + 45.0
         events = (self.registry.caught_up, self.shared.settled, self.drains.settled)

@@ -25,6 +25,7 @@ def session_settings(config: AgentConfig, version: str) -> SessionSettings:
         servers=client.servers,
         version=version,
         wants_receipts=bool(internal.garrison_receipts),
+        local_ip=client.local_ip,
         notify_time_s=client.notify_time_s,
         time_reconnect_s=client.time_reconnect_s,
         force_reconnect_interval_s=client.force_reconnect_interval_s,

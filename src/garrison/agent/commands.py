@@ -36,6 +36,11 @@ class SendNow:
 
 
 @dataclass(frozen=True, slots=True)
+class SendPing:
+    """Send `#ping` in clear text; report the answer with `ponged`."""
+
+
+@dataclass(frozen=True, slots=True)
 class AgentLogLine:
     """A line for logs/ossec.log. `level` is a level name of `logging`; `program` is the stock daemon with this duty.
 
@@ -116,6 +121,7 @@ Command = (
     Connect
     | CloseConnection
     | SendNow
+    | SendPing
     | AgentLogLine
     | Enroll
     | LoadKey

@@ -239,7 +239,7 @@ class AgentRun:
         await self._task_set.end()
         await self._scans.end()
         await self._responder.end()
-        self._driver.close_connection()
+        await self._driver.end()
         self._spool.commit(self._clock.monotonic(), is_forced=True)
         try:
             if self._spool.is_stored:
@@ -262,9 +262,10 @@ class AgentRun:
                 self._log.write(command)
             case c.SendNow(message=message):
                 self._link.send(message)
+            case c.SendPing():
+                self._link.ping()
             case c.Connect(server=server):
-                local_ip = self._configuration.config.client.local_ip
-                self._task_set.start(self._driver.connect(server, local_ip), name="connect")
+                self._driver.connect(server)
             case c.CloseConnection():
                 self._driver.close_connection()
             case c.Enroll(address=address):

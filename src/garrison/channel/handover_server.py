@@ -24,7 +24,9 @@ from garrison.channel.sender_budgets import BURST_S
 from garrison.channel.status_server import StatusReporter
 from garrison.ground.log import ProgramAdapter
 from garrison.registry.model import Agent
-from garrison.wire import control
+from garrison.wire import control, receipts
+
+ENDING = "this node ends"
 
 LINGER_FOR_S = 5.0
 """Time for a peer to receive the last message before its connection is aborted. Halving it cuts off peers on slow
@@ -88,7 +90,7 @@ class AgentHandover:
         """Tells every agent to connect anew, and ends all connections as `end` does."""
         for _, holder in self._connections.holders():
             if not holder.session.messages.has_receipts:
-                holder.send(control.FORCE_RECONNECT)
+                holder.send(self._order_to_leave(holder))
         self._port.close()
         by_datagram = [holder for _, holder in self._connections.holders() if holder.is_udp]
         for peer in (*self.peers, *by_datagram):
@@ -215,9 +217,13 @@ class AgentHandover:
             return
         self._draining.ask(peer, self._host.now())
         if peer.session.messages.has_receipts:
-            peer.send(control.FORCE_RECONNECT)  # the agent closes after its last receipt
+            peer.send(self._order_to_leave(peer))  # the agent closes after its last receipt
         else:
             peer.half_close()
+
+    def _order_to_leave(self, peer: Peer) -> bytes:
+        is_restart = self.reasons == {ENDING} and peer.session.messages.has_heartbeats
+        return receipts.NODE_STOPS if is_restart else control.FORCE_RECONNECT
 
     def linger(self, peer: TcpPeer) -> None:
         """Aborts the connection after `LINGER_FOR_S` when the peer has not received everything by then."""

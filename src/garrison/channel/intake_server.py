@@ -24,6 +24,7 @@ from garrison.ground.limits.scheduler import FairScheduler
 from garrison.ground.log import ProgramAdapter
 from garrison.ground.tasks import TaskSet, first_of
 from garrison.registry.model import Agent
+from garrison.wire.agent_message import PONG
 
 MAX_FULL_S = 10.0
 """Time without room for events until agents are handed over. Halving it moves agents after a short peak of load;
@@ -47,6 +48,9 @@ fails."""
 
 EVENT_OVERHEAD_BYTES = 512
 """Memory of an event beside its text."""
+
+HEARTBEAT_EVERY_S = 1.5
+"""The shortest time between two heartbeats to an agent that waits. Such an agent leaves after six seconds without one."""
 
 log = ProgramAdapter(__name__, "wazuh-remoted")
 
@@ -102,6 +106,7 @@ class EventIntake:
         """Peers that are over a budget, each with the alarm that ends its wait."""
         self._has_budgets = True
         self._is_journal_full = False
+        self._heartbeats_at = 0.0
         self.reads = 0
         self.dropped_events = 0
 
@@ -247,6 +252,20 @@ class EventIntake:
     def is_busy(self, peer: Peer) -> bool:
         """True while messages of the peer wait to be processed."""
         return peer.session.is_waiting or peer.session.has_backlog
+
+    def send_heartbeats(self, now: float) -> None:
+        """Tells the agents whose pings cannot be read now that this node lives. Call this every second.
+
+        A ping waits behind the agent's other data: under backpressure, and behind a large message on a slow link.
+        """
+        if now < self._heartbeats_at:
+            return
+        self._heartbeats_at = now + HEARTBEAT_EVERY_S
+        for peer in self._peers():
+            session = peer.session
+            if session.messages.has_heartbeats and session.is_greeted:
+                if (self.is_unread(peer) or self.is_busy(peer) or session.held_bytes) and peer.has_room():
+                    peer.send_clear(PONG)
 
     def forget(self, peer: Peer) -> None:
         """Drops the state of a connection that ended."""

@@ -41,6 +41,8 @@ connected; doubling it keeps lost agents longer."""
 SO_MEMINFO, MEMINFO_BYTES, MEMINFO_DROPS = 55, 36, 8
 """A Linux socket option that Python does not name. It returns nine numbers; the last one counts lost datagrams."""
 
+_FRAMED_PING = encode_frame(agent_message.PING)
+
 
 def dropped_datagrams(opened: socket.socket) -> int:
     """Number of datagrams that found the socket's buffer full; 0 where the system cannot tell."""
@@ -245,6 +247,9 @@ class TcpPeer(asyncio.Protocol):
             if not data:
                 return
             data = self._early + data
+            if data == _FRAMED_PING:  # the admission queue must not make a busy node look dead
+                self.send_clear(agent_message.PONG)
+                return
             if not host.admission.admits(self, data):
                 self._early = data
                 self.pause()

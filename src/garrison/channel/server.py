@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 
+from garrison.channel.handover_server import ENDING
 from garrison.channel.listen_server import AgentPort
 from garrison.channel.ports import AgentServerDependencies, AgentTraffic, IntakeReport
 from garrison.channel.request_client import CANNOT_SEND
@@ -23,8 +24,6 @@ from garrison.ground.log import ProgramAdapter
 from garrison.ground.tasks import Stop, pause
 from garrison.registry.model import Agent
 from garrison.wire.counters import Counters
-
-ENDING = "this node ends"
 
 log = ProgramAdapter(__name__, "wazuh-remoted")
 
@@ -79,6 +78,7 @@ class AgentServer:
         self.driver.admission.expire(now)
         self._handover.expire(now)
         self.driver.intake.budgets.forget_idle(now)
+        self.driver.intake.send_heartbeats(now)
         self.driver.counters.flush()
         self.driver.log_summaries()
         if self.driver.intake.receipts is not None:

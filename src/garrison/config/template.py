@@ -250,8 +250,8 @@ def agent_conf(answers: AgentAnswers) -> str:
 <ossec_config>
 
   <client>
-    <!-- the managers in the order in which the agent tries them. <max_retries>: tries before the next manager;
-         <retry_interval>: seconds between two tries -->
+    <!-- the managers in the order in which the agent tries them. <retry_interval>: the longest pause between two
+         rounds, in seconds; <max_retries>: rejected tries before the agent enrolls again -->
 {servers}    <!-- seconds between two keepalives -->
     <notify_time>{_shown(answers.notify_time_s)}</notify_time>
     <!-- after this time in seconds without an answer, the agent connects again -->

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from garrison.channel.check_client import ANSWER_WITHIN_S
 from garrison.cluster.control.agents_serve import ConnectedAgents
 from garrison.cluster.control.first_groups import first_groups
 from garrison.cluster.control.master_proxy import MasterProxy
@@ -9,6 +10,8 @@ from garrison.cluster.keys.worker_claims import may_take
 from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
 from garrison.fabric.link import ClusterLink
 from garrison.fabric.presence_store import Presence
+from garrison.ground.clock import Clock
+from garrison.ground.tasks import Stop, TaskSet, first_of
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
@@ -32,6 +35,7 @@ class AgentCoordinator:
         status_table: AgentStatusTable,
         shared: SharedFiles,
         restricted_nodes: RestrictedNodeStore,
+        clock: Clock,
         *,
         master: MasterProxy | None,
         guesses_groups: bool,
@@ -42,8 +46,12 @@ class AgentCoordinator:
         self._status_table = status_table
         self._shared = shared
         self._restricted_nodes = restricted_nodes
+        self._clock = clock
         self._master = master
         self._guesses_groups = guesses_groups
+        self._conflicts = TaskSet("conflict")
+        self._contested: set[str] = set()
+        """Agents with a task in `_conflicts`."""
         self.agents: ConnectedAgents | None = None
         """The agents' server. It is set later, because that server is built with this object."""
 
@@ -51,6 +59,13 @@ class AgentCoordinator:
         """Act on every change of an agent's registration or status from now on."""
         self._registry.on_change(self.agent_changed)
         self._status_table.on_change(self.status_changed)
+
+    async def run(self, stop: Stop) -> None:
+        """Own the tasks that settle conflicts with other nodes, until `stop`."""
+        try:
+            await stop.wait()
+        finally:
+            await self._conflicts.end()
 
     async def may_take(self, identity: str) -> bool:
         """Return False while another live node has a fresh connection of the agent."""
@@ -100,9 +115,32 @@ class AgentCoordinator:
             self._presence.change(agents=connected)
 
     def status_changed(self, before: AgentStatus | None, after: AgentStatus) -> None:
-        """Close this node's connection of an agent that another node serves now."""
+        """Settle the conflict when another node reports an agent that may be connected here."""
         if self.agents is None or not after.is_live or after.node in ("", self._link.node_name):
             return
         # A node with an issued identity may be stolen, so its status closes no connection here.
-        if not self._restricted_nodes.is_restricted(after.node):
-            self.agents.served_elsewhere(after.id, after.node)
+        if self._restricted_nodes.is_restricted(after.node) or after.id in self._contested:
+            return
+        if self._status_table.has_served(after.id):
+            own = before if before is not None and before.node == self._link.node_name else None
+            self._contested.add(after.id)
+            self._conflicts.start(self._settle(self.agents, after.id, own), name=after.id)
+
+    async def _settle(self, agents: ConnectedAgents, identity: str, own: AgentStatus | None) -> None:
+        """Keep the agent if it answers here and the other node releases it; else close its connection here.
+
+        The other node's report may be late: it was written after an outage of the engine, or after that node thawed.
+        """
+        try:
+            if own is not None and await self._answers(agents, identity) and await self.may_take(identity):
+                self._status_table.reclaim(own)
+            elif (status := self._status_table.get(identity)) and status.node != self._link.node_name:
+                agents.served_elsewhere(identity, status.node)
+        finally:
+            self._contested.discard(identity)
+
+    async def _answers(self, agents: ConnectedAgents, identity: str) -> bool:
+        """Return True when the agent answers a request on its connection to this node."""
+        request = agents.send_request(identity, "agent", b"getstate")
+        answer = (await first_of(request, self._clock.sleep(ANSWER_WITHIN_S))).result()
+        return answer is not None and not answer.startswith(b"err ")

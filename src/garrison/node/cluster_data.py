@@ -89,6 +89,7 @@ def make_coordinator(node: Node) -> AgentCoordinator:
         node.status_table,
         node.shared,
         node.restricted_nodes,
+        node.clock,
         master=node.master_proxy,
         guesses_groups=bool(node.config.internal.remoted_guess_agent_group),
     )

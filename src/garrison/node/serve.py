@@ -190,6 +190,7 @@ def _start_stores(node: Node, level: _Level, clock: Clock) -> list[asyncio.Task[
         level.vital(node.analysis.outputs, "outputs"),
         level.keep(node.outputs.run, "destinations"),
         level.keep(node.status_table.run, "status"),
+        level.keep(node.coordinator.run, "conflicts"),
         level.keep(node.registry.run, "registry"),
         level.keep(node.lease.run, "lease"),
         level.keep(node.shared.run, "shared files"),

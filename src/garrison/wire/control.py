@@ -38,6 +38,7 @@ class Startup:
     version: str | None = None
     problem: Literal["unparsable", "no version"] | None = None
     wants_receipts: bool = False
+    wants_heartbeats: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,7 +180,11 @@ def _startup(text: bytes) -> Startup:
     version = fields.get("version") if isinstance(fields, dict) else None
     if not isinstance(version, str):
         return Startup(problem="no version")
-    return Startup(version=version, wants_receipts=fields.get("receipts") == 1)
+    return Startup(
+        version=version,
+        wants_receipts=fields.get("receipts") == 1,
+        wants_heartbeats=fields.get("heartbeats") == 1,
+    )
 
 
 def decode_from_manager(message: bytes) -> FromManager:
@@ -224,9 +229,13 @@ def _err_text(body: bytes) -> str:
     return text if isinstance(text, str) else ""
 
 
-def encode_startup(version: str, *, wants_receipts: bool = False) -> bytes:
+def encode_startup(version: str, *, wants_receipts: bool = False, wants_heartbeats: bool = False) -> bytes:
     """The first message of an agent; `version` is such as `v4.14.7`. See `receipts` for the extension."""
-    fields = {"version": version, "receipts": 1} if wants_receipts else {"version": version}
+    fields: dict[str, str | int] = {"version": version}
+    if wants_receipts:
+        fields["receipts"] = 1
+    if wants_heartbeats:
+        fields["heartbeats"] = 1
     return PREFIX + _STARTUP + json.dumps(fields, separators=(",", ":")).encode()
 
 

@@ -6,15 +6,41 @@
     manager    #!-written 00c0ffee0000002a                              this event and all before it on this connection
 
 An event keeps its number in each connection and after a restart of the agent.
-Source: docs/decisions/037-at-least-once.md.
+
+An agent that adds `"heartbeats":1` to its hello gets `#!-agent ack receipts heartbeats`, or `#!-agent ack heartbeats`
+over UDP. The node then sends `#pong` unasked while it does not read the agent, and says when it ends in order.
+Source: docs/decisions/037-at-least-once.md, 045-failover-of-agents.md.
 """
 
 from __future__ import annotations
 
 import re
 import zlib
+from enum import Enum
 
-AGREED = b"#!-agent ack receipts"
+from garrison.wire.control import ACK, FORCE_RECONNECT
+
+
+class Agreement(Enum):
+    """The answers to a hello, by the extensions that the manager uses."""
+
+    NONE = ACK
+    RECEIPTS = ACK + b"receipts"
+    HEARTBEATS = ACK + b"heartbeats"
+    BOTH = ACK + b"receipts heartbeats"
+
+    @property
+    def has_receipts(self) -> bool:
+        return self in (Agreement.RECEIPTS, Agreement.BOTH)
+
+    @property
+    def has_heartbeats(self) -> bool:
+        return self in (Agreement.HEARTBEATS, Agreement.BOTH)
+
+
+NODE_STOPS = FORCE_RECONNECT + b" stopping"
+"""The order to reconnect from a node that ends in order. The agent returns when the node runs again."""
+
 NUMBERED = b"#+"
 RECEIPT = b"#!-written "
 

@@ -79,6 +79,10 @@ class AskProbeAnswer(Message, frozen=True):
     probe: bytes
 
 
+class PingHub(Message, frozen=True):
+    """Ask whether the hub still works. Answer: True."""
+
+
 class AssignDefaultGroup(Message, frozen=True):
     """Put the agent into `default` unless it has a group. Answer: True."""
 
@@ -397,6 +401,7 @@ Question = (
     | Claim
     | MayTake
     | AskProbeAnswer
+    | PingHub
     | AssignDefaultGroup
     | ReadBundle
     | Release

@@ -42,7 +42,10 @@ async def synchronize(stock: StockAgent, host: PlayedHost) -> int:
         while b"hotfixes" not in (answer := await stock.receive()):
             if not answer:
                 raise ConnectionError("the node closed the connection")
-            messages += host.answer(answer)
+            if isinstance(request := control.decode_from_manager(answer), control.AgentRequest):
+                stock.send(control.encode_answer(request.counter, b"ok"))  # a late report makes the node ask
+            else:
+                messages += host.answer(answer)
     return host.rows_sent - before
 
 
@@ -78,17 +81,9 @@ async def play(nodes: Cluster, agent: Agent) -> None:
     stock.close()
 
     nodes.start("m1", "w1")
-    change = host.write("/etc/7", 1000)
-    for attempts_left in (2, 1, 0):
-        stock = await connect(nodes, agent, "w1")
-        stock.send(change)
-        try:
-            assert await synchronize(stock, host) == 0
-            break
-        except ConnectionError:
-            # m2's late report about its own session may end the one at a restricted node. An agent connects again.
-            stock.close()
-            assert attempts_left and "is connected to m2 as well" in nodes["w1"].log()
+    stock = await connect(nodes, agent, "w1")
+    stock.send(host.write("/etc/7", 1000))
+    assert await synchronize(stock, host) == 0
     await wait(lambda: all(host.is_stored(store_path(nodes[name].home)) for name in MEMBERS))
     assert stored("m1") == stored("m2") == stored("m3") and len(stored("m1")) == 65
     assert not store_path(nodes["w1"].home).exists()

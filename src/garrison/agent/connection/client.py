@@ -15,17 +15,32 @@ import socket
 import struct
 import sys
 import termios
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from itertools import count
 
 from garrison.agent.connection.outgoing import InFlight, QueuedEvent
 from garrison.config.model import ServerConfig
+from garrison.ground.clock import Clock
+from garrison.ground.connect import connect_first, resolve
 from garrison.ground.errors import PeerError
-from garrison.ground.tasks import start
+from garrison.ground.tasks import TaskSet, first_of, start
 from garrison.wire.agent_frame import MAX_ENVELOPE_BYTES, FrameReader, encode_frame
+from garrison.wire.agent_message import PING, PONG
 
 CONNECT_TIMEOUT_S = 10.0
 """Halving it fails on slow links; doubling it delays the switch from a dead manager to the next one."""
+
+NEXT_SERVER_AFTER_S = 1.0
+"""The head start of a server in a search, before the next one is asked too."""
+
+QUICK_ROUNDS = 4
+"""A search asks each server so often without a pause, because a balancer chooses another node for each connection.
+Then it waits `retry_interval` after each round."""
+
+LAST_CHANCE_S = 0.3
+"""A search holds its result back for this time. A node that continues after a stall answers all connections at once,
+and its agents should stay."""
 
 READ_BYTES = 65536
 """Halving it doubles the system calls of a large transfer; doubling it holds more memory for each read."""
@@ -48,35 +63,81 @@ class ConnectionListener:
     lost: Callable[[], None]
     oversize: Callable[[], None]
     writable: Callable[[], None]
+    heard: Callable[[], None] = lambda: None
+    """Data arrived, which may be a part of an envelope."""
 
 
-async def connect(server: ServerConfig, local_ip: str | None = None) -> socket.socket:
-    """A connected, non-blocking socket, bound to `local_ip` if given. Raises `OSError` or `TimeoutError`."""
-    loop = asyncio.get_running_loop()
-    kind = socket.SOCK_DGRAM if server.protocol == "udp" else socket.SOCK_STREAM
+async def connect(
+    server: ServerConfig, local_ip: str | None = None, *, must_answer: bool = False
+) -> socket.socket:
+    """A connected, non-blocking socket, bound to `local_ip` if given. Raises `OSError`, `TimeoutError` or `UnicodeError`.
+
+    With `must_answer`, the manager has answered a ping on it. Over UDP, a ping also chooses among several addresses.
+    """
+    is_udp = server.protocol == "udp"
     host = server.address
     if server.interface_index is not None and host.lower().startswith("fe80:"):
         host = f"{host}%{server.interface_index}"
+
+    def prepare(opened: socket.socket) -> None:
+        _enlarge_buffers(opened)
+        if local_ip and (":" in local_ip) == (opened.family == socket.AF_INET6):
+            opened.bind((local_ip, 0))
+
     async with asyncio.timeout(CONNECT_TIMEOUT_S):
-        found = await loop.getaddrinfo(host, server.port, type=kind)
-        failure: OSError = OSError("no address")
-        for family, type_, proto, _, address in found:
-            opened = socket.socket(family, type_, proto)
-            try:
-                opened.setblocking(False)
-                _enlarge_buffers(opened)
-                if local_ip and (":" in local_ip) == (family == socket.AF_INET6):
-                    opened.bind((local_ip, 0))
-                await loop.sock_connect(opened, address)
-            except OSError as error:
-                opened.close()
-                failure = error
-            except BaseException:
-                opened.close()
-                raise
-            else:
-                return opened
-        raise failure
+        addresses = await resolve(host, server.port)
+        return await connect_first(
+            addresses,
+            socket.SOCK_DGRAM if is_udp else socket.SOCK_STREAM,
+            prepare=prepare,
+            verify=_ping if must_answer or (is_udp and len(addresses) > 1) else None,
+        )
+
+
+async def _ping(opened: socket.socket) -> None:
+    """Return when the peer has answered a ping; `OSError` for another answer."""
+    loop = asyncio.get_running_loop()
+    is_tcp = opened.type == socket.SOCK_STREAM
+    ping, pong = (encode_frame(PING), encode_frame(PONG)) if is_tcp else (PING, PONG)
+    await loop.sock_sendall(opened, ping)
+    while pong:
+        part = await loop.sock_recv(opened, len(pong))
+        if not part or not pong.startswith(part):
+            raise ConnectionError("The server does not answer a ping")
+        pong = pong[len(part) :]
+
+
+async def find_server(
+    servers: Sequence[ServerConfig], local_ip: str | None, clock: Clock
+) -> tuple[ServerConfig, socket.socket]:
+    """The first server that answers a ping on a new connection, and that connection. It has no time limit."""
+    answers: list[tuple[ServerConfig, socket.socket]] = []
+    has_answer = asyncio.Event()
+    probes = TaskSet("agent.search")
+
+    async def probe(server: ServerConfig) -> None:
+        with contextlib.suppress(OSError, UnicodeError):  # the next round asks again
+            answers.append((server, await connect(server, local_ip, must_answer=True)))
+            has_answer.set()
+
+    async def ask_in_turn() -> None:
+        for rounds in count(1):
+            for server in servers:
+                probes.start(probe(server), name="probe")
+                await clock.sleep(NEXT_SERVER_AFTER_S)
+            if rounds >= QUICK_ROUNDS:
+                await clock.sleep(servers[0].retry_interval_s)
+
+    try:
+        try:
+            await first_of(has_answer.wait(), ask_in_turn())
+        finally:
+            await probes.end()
+        await clock.sleep(LAST_CHANCE_S)
+        return answers.pop(0)
+    finally:
+        for _, unused in answers:
+            unused.close()
 
 
 def _enlarge_buffers(opened: socket.socket) -> None:
@@ -222,6 +283,7 @@ class Connection:
             if not data and self._is_tcp:
                 self._report_lost()
                 return
+            self._listener.heard()
             if not self._receive(frames, data):
                 return
 

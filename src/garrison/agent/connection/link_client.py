@@ -17,9 +17,9 @@ from garrison.agent.store import CounterFile
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import PeerError
 from garrison.wire.address import is_single_ipv4
-from garrison.wire.agent_message import CipherMethod, OpenFailure, derive, open_envelope, seal
+from garrison.wire.agent_message import PING, CipherMethod, OpenFailure, derive, open_envelope, seal
 from garrison.wire.client_keys import KeyEntry
-from garrison.wire.receipts import NUMBERED
+from garrison.wire.receipts import NUMBERED, Agreement
 
 MAX_UNCONFIRMED = 2000
 """Events that are sent and have no receipt. Half slows an agent on a distant link; twice repeats more events when a
@@ -38,9 +38,11 @@ class AgentLink:
         self._method = CipherMethod.AES
         self._connection: Connection | None = None
         self.unconfirmed: OrderedDict[bytes, QueuedEvent] = OrderedDict()
-        """The events that wait for a receipt, by number."""
-        self.has_receipts = False
-        """True when the manager of this connection sends receipts. Else the acknowledgement of its TCP counts."""
+        """The events that wait for a receipt, or over UDP for the answer to a later ping, by number."""
+        self.agreement = Agreement.NONE
+        """The extensions of this connection. Without any, the acknowledgement of the manager's TCP confirms events."""
+        self._pinged_after: bytes | None = None
+        """The number of the last event before the oldest ping that has no answer."""
         self.sent = 0
         """Number of messages since the start."""
 
@@ -65,16 +67,30 @@ class AgentLink:
             return []
         unacknowledged = self._connection.close()
         self._connection = None
-        if self.has_receipts:
+        if self.agreement is not Agreement.NONE:
             unacknowledged = list(self.unconfirmed.values())
         self.unconfirmed.clear()
-        self.has_receipts = False
+        self.agreement, self._pinged_after = Agreement.NONE, None
         return unacknowledged
 
     def confirm(self, number: bytes) -> None:
         """Mark the events up to this one as sent. An unknown number confirms nothing."""
         while number in self.unconfirmed:
             self.unconfirmed.popitem(last=False)[1].mark_sent()
+
+    def ping(self) -> None:
+        """Ask the manager for a sign of life."""
+        if self._connection is not None:
+            self._connection.send(PING)
+            if self._pinged_after is None:
+                self._pinged_after = next(reversed(self.unconfirmed), None)
+
+    def confirm_datagrams(self, *, is_all: bool = False) -> None:
+        """Mark the events as sent that went over UDP before a ping that is answered now, or all such events."""
+        number = next(reversed(self.unconfirmed), None) if is_all else self._pinged_after
+        self._pinged_after = None
+        if number is not None and not self.agreement.has_receipts:
+            self.confirm(number)
 
     def close(self) -> None:
         """Close the file of the counters."""
@@ -107,7 +123,7 @@ class AgentLink:
         """Encrypt and send `message`, which holds the event `item`. Without a connection nothing is sent."""
         if self._connection is None or self._entry is None:
             return
-        if item is not None and self.has_receipts:
+        if item is not None and self.agreement.has_receipts:
             message = NUMBERED + item.number + message
         counters = self._counters.next()
         if self._counters.failure and not self._reported_counters:
@@ -124,7 +140,7 @@ class AgentLink:
                 item.mark_sent()
             return
         self.sent += 1
-        if item is not None and self.has_receipts:
+        if item is not None and self.agreement is not Agreement.NONE:
             self.unconfirmed[item.number] = item
             item = QueuedEvent(item.message)  # without its source, so that TCP confirms nothing
         self._connection.send(envelope, item)

@@ -46,6 +46,11 @@ class Liveness:
         self.last_ack_at = now
         self._unanswered_since = None
 
+    @property
+    def is_unanswered(self) -> bool:
+        """True while a keepalive has no answer."""
+        return self._unanswered_since is not None
+
     def is_suspect(self, now: float) -> bool:
         """True when a keepalive was not answered for SUSPECT_S."""
         return self._unanswered_since is not None and now - self._unanswered_since >= SUSPECT_S
@@ -57,7 +62,7 @@ class Liveness:
         """True when the manager sent nothing for too long."""
         return now >= self._received_at + self.settings.silence_s
 
-    def is_reconnection_due(self, now: float) -> bool:
+    def is_interval_over(self, now: float) -> bool:
         """True when the connection is older than `force_reconnect_interval`."""
         interval_s = self.settings.force_reconnect_interval_s
         return interval_s > 0 and now >= self.connected_at + interval_s

@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import socket
 from collections.abc import Awaitable, Callable, Iterator
 
 from garrison.agent.commands import AgentLogLine, CloseConnection, Command
 from garrison.agent.connection.buffer import EventBuffer
-from garrison.agent.connection.client import ConnectionListener, connect
+from garrison.agent.connection.client import ConnectionListener, connect, find_server
 from garrison.agent.connection.link_client import AgentLink
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.connection.session import AgentSession, SessionPhase
@@ -21,8 +22,9 @@ from garrison.agent.connection.spool_store import AgentSpool
 from garrison.agent.log import AgentLog
 from garrison.config.model import ServerConfig
 from garrison.ground.clock import Clock
-from garrison.ground.tasks import first_of
+from garrison.ground.tasks import TaskSet, first_of
 from garrison.wire import control, receipts
+from garrison.wire.agent_message import PONG
 
 SETTLE_S = 0.2
 """Interval at which the agent asks the kernel what the peer acknowledged. Halving it wakes a busy agent twice as often;
@@ -56,7 +58,12 @@ class AgentSessionDriver:
         self._spool = spool
         self._leave_at: float | None = None
         """Set while a planned reconnection waits for receipts."""
-        self._is_told_to_leave = False
+        self._order_to_leave: bytes | None = None
+        """The manager's order to reconnect, while it waits for receipts."""
+        self._task_set = TaskSet("agent.connection")
+        self._connecting: asyncio.Task[None] | None = None
+        self._searching: asyncio.Task[None] | None = None
+        self._searched: tuple[ServerConfig, ...] = ()
         self._clock = clock
         self._log = log
         self._perform = perform
@@ -71,48 +78,94 @@ class AgentSessionDriver:
 
     # The connection
 
-    async def connect(self, server: ServerConfig, local_ip: str | None) -> None:
-        """Open a connection to `server` and report the result to the session."""
+    def connect(self, server: ServerConfig) -> None:
+        """Begin to open a connection to `server`; the session gets the result."""
+        self._connecting = self._task_set.start(self._connect(server), name="connect")
+
+    async def _connect(self, server: ServerConfig) -> None:
         try:
-            opened = await connect(server, local_ip)
-        except (OSError, TimeoutError, UnicodeError) as error:
+            opened = await connect(server, self.session.settings.local_ip)
+        except (OSError, UnicodeError) as error:
+            self._connecting = None
             reason = getattr(error, "strerror", None) or str(error) or "Connection timed out"
             self.do(self.session.connect_failed(reason, self._clock.monotonic()))
-            return
+        else:
+            self._connecting = None
+            self._attach(opened)
+
+    def _attach(self, opened: socket.socket) -> None:
         self.close_connection()
         listener = ConnectionListener(
             envelope=self._receive,
             lost=self._report_lost,
             oversize=self._report_oversize,
             writable=self._resume,
+            heard=self._report_heard,
         )
         own_ip = self.link.attach(opened, listener)
         self.do(self.session.connected(own_ip, self._clock.monotonic()))
 
+    def _follow_search(self) -> None:
+        """Start or end the search, as the session wants it."""
+        servers = self.session.wanted_servers
+        if servers == self._searched:
+            return
+        if self._searching is not None:
+            self._searching.cancel()
+        self._searched = servers
+        self._searching = self._task_set.start(self._search(servers), name="search") if servers else None
+
+    async def _search(self, servers: tuple[ServerConfig, ...]) -> None:
+        server, opened = await find_server(servers, self.session.settings.local_ip, self._clock)
+        self._searching, self._searched = None, ()
+        commands = self.session.server_answered(server, self._clock.monotonic())
+        self.do(commands)
+        if commands:
+            self._attach(opened)
+        else:
+            opened.close()
+
     def close_connection(self) -> None:
-        """Close the connection; events that the manager did not take go back into the buffer."""
+        """Close the connection, or give up opening it. Events that the manager did not take go back into the buffer."""
+        if self._connecting is not None:
+            self._connecting.cancel()
         self.buffer.put_back(self.link.detach())
-        self._leave_at, self._is_told_to_leave = None, False
+        self._connecting = self._leave_at = self._order_to_leave = None
+
+    async def end(self) -> None:
+        """Close the connection and end the search."""
+        await self._task_set.end()
+        self.close_connection()
 
     def _receive(self, envelope: bytes) -> None:
-        message = self.link.open(envelope)
         now = self._clock.monotonic()
-        if message is None:
-            self.do(self.session.undecryptable(now))
-        elif message == receipts.AGREED and self.session.phase is SessionPhase.HANDSHAKE:
-            self.link.has_receipts = True
-            self.do(self.session.received(control.ACK, now))
-        elif self.link.has_receipts and message.startswith(receipts.RECEIPT):
-            self.link.confirm(message.removeprefix(receipts.RECEIPT))
+        if envelope == PONG:
+            self.link.confirm_datagrams()
+            self.do(self.session.ponged())
             self._resume()
-        elif message == control.FORCE_RECONNECT and self.link.unconfirmed:
-            self._is_told_to_leave = True
+        elif (message := self.link.open(envelope)) is None:
+            self.do(self.session.undecryptable(now))
+        elif self.link.agreement.has_receipts and message.startswith(receipts.RECEIPT):
+            self.link.confirm(message.removeprefix(receipts.RECEIPT))
+            self.session.liveness.received(now)
+            self._resume()
+        elif message.startswith(control.FORCE_RECONNECT) and self.link.unconfirmed:
+            self.link.confirm_datagrams(is_all=True)  # the node reads its socket empty before it closes it
+            self._order_to_leave = message
             self._wake.set()
         else:
-            self.do(self.session.received(message, now))
+            commands = self.session.received(message, now)
+            if self.session.phase is SessionPhase.CONNECTED and self.session.agreement is not None:
+                self.link.agreement = self.session.agreement
+            self.do(commands)
+
+    def _report_heard(self) -> None:
+        self.session.heard()
+        self._wake.set()
 
     def _report_lost(self) -> None:
-        self.do(self.session.lost(self._clock.monotonic()))
+        now, order = self._clock.monotonic(), self._order_to_leave
+        self.do(self.session.lost(now) if order is None else self.session.received(order, now))
 
     def _report_oversize(self) -> None:
         self.do(self.session.oversize(self._clock.monotonic()))
@@ -152,6 +205,7 @@ class AgentSessionDriver:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(GOODBYE_S):
                 await self._send_unrepeatable()
+                self._wake.set()
                 while self.link.unconfirmed:
                     self._writable.clear()
                     await self._writable.wait()
@@ -184,28 +238,37 @@ class AgentSessionDriver:
             self._wake.clear()
             now = self._clock.monotonic()
             if self._awaits_last_receipt(now):
-                await self._sleep_until(self._leave_at)
+                self._watch(now)
+                await self._sleep_until(
+                    min(filter(None, (self._leave_at, self.session.watchdog.next_deadline())))
+                )
                 continue
-            if self._is_told_to_leave:
-                self.do(self.session.received(control.FORCE_RECONNECT, now))
+            if self._order_to_leave is not None:
+                self.do(self.session.received(self._order_to_leave, now))
             for command in self.session.expire(now):
                 self._perform(command)
             self.link.settle()
             self._send_events(now)
+            self._watch(now)
             await after_round()
             await self._sleep_until(min(self._deadlines(now), default=None))
 
+    def _watch(self, now: float) -> None:
+        for command in self.session.watch(now, has_unconfirmed=bool(self.link.unconfirmed)):
+            self._perform(command)
+        self._follow_search()
+
     def _awaits_last_receipt(self, now: float) -> bool:
         """True while a planned reconnection waits, so that the next node gets no event that this one writes."""
-        if not self.link.unconfirmed or not (
-            self._is_told_to_leave or self.session.liveness.is_reconnection_due(now)
-        ):
+        if not self.link.unconfirmed or not (self._order_to_leave or self.session.is_reconnection_due(now)):
             return False
         self._leave_at = self._leave_at or now + LAST_RECEIPT_S
         return now < self._leave_at
 
     def _deadlines(self, now: float) -> Iterator[float]:
         if (at := self.session.next_deadline()) is not None:
+            yield at
+        if (at := self.session.watchdog.next_deadline()) is not None:
             yield at
         if not self.link.is_open or not self.session.may_send_events(now):
             return

@@ -14,12 +14,15 @@ class SessionSettings:
 
     servers: tuple[ServerConfig, ...]
     version: str
+    local_ip: str | None = None
+    """The source address of all connections; None lets the system choose."""
     notify_time_s: float = 20
     time_reconnect_s: float = 60
     force_reconnect_interval_s: float = 0
     """0: never."""
     recv_timeout_s: float = 60
     wants_receipts: bool = False
+    """False turns all extensions off: receipts, heartbeats, and the fast failover."""
     keepalive_on_connect: bool = True
     """False works as 4.14.7 does: the timer starts with the process, and a reconnection does not reset it."""
     enrollment_enabled: bool = True

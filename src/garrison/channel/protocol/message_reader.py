@@ -30,6 +30,7 @@ from garrison.wire.enroll_line import HIGHER_VERSION
 from garrison.wire.event_line import split_event
 from garrison.wire.keepalive import Keepalive
 from garrison.wire.names import compare_versions
+from garrison.wire.receipts import Agreement
 
 NO_VERSION = "Couldn't retrieve version"
 
@@ -84,6 +85,7 @@ class MessageReader:
         "_shutdown_count",
         "_since",
         "_startup_count",
+        "has_heartbeats",
         "has_receipts",
         "last_number",
     )
@@ -97,7 +99,7 @@ class MessageReader:
         self._keepalive_hash = 0
         self._early_keepalive: Keepalive | None = None
         """A keepalive that came without a hello. It is reported once the agent is admitted."""
-        self.has_receipts = False
+        self.has_receipts = self.has_heartbeats = False
         self.last_number = b""
         """The number for the next receipt. `EventReceipts` clears it."""
 
@@ -139,7 +141,9 @@ class MessageReader:
         keepalive, self._early_keepalive = self._early_keepalive, None
         if keepalive is not None:
             return KeepaliveReceived(agent, keepalive)
-        return SendMessage(receipts.AGREED if self.has_receipts else control.ACK)
+        if self.has_heartbeats:
+            return SendMessage((Agreement.BOTH if self.has_receipts else Agreement.HEARTBEATS).value)
+        return SendMessage((Agreement.RECEIPTS if self.has_receipts else Agreement.NONE).value)
 
     def _read_control(self, agent: Agent, message: bytes, *, is_greeted: bool) -> list[Effect]:
         if is_greeted and self._keepalive is not None and hash(message) == self._keepalive_hash:
@@ -175,4 +179,5 @@ class MessageReader:
         if is_higher and not self._rules.allow_higher_versions:
             return [RefusedVersion(agent, 1), SendMessage(control.encode_err(HIGHER_VERSION))]
         self.has_receipts = startup.wants_receipts and self._rules.offers_receipts
+        self.has_heartbeats = startup.wants_heartbeats and (self.has_receipts or self._rules.is_udp)
         return [AdmitAgent(agent, startup.version[:32] if startup.version else None)]

@@ -164,6 +164,19 @@ class AgentStatusTable:
         """The connection of an agent ended. The other nodes hear of it unless the agent soon comes back."""
         self.lost[identity] = session, self._now()
 
+    def has_served(self, identity: str) -> bool:
+        """True when the agent has had a session on this node since its start."""
+        return identity in self._newest
+
+    def reclaim(self, own: AgentStatus) -> None:
+        """Reports this node's session again, because a late report of another node replaced it while it was alive."""
+        other = self.get(own.id)
+        if other is None or other.node == self.node_name or self._newest.get(own.id) != own.session:
+            return
+        if self._former.get(own.id) == own.session:
+            del self._former[own.id]
+        self._report(replace(own, epoch=other.epoch + 1, last_keepalive=self._now().at))
+
     def is_of_former_process(self, status: AgentStatus) -> bool:
         """True for a session of this node from before its restart."""
         is_own = status.is_live and status.node == self.node_name

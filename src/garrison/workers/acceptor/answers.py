@@ -24,6 +24,7 @@ from garrison.workers.messages import (
     LookUpAgent,
     MayTake,
     Message,
+    PingHub,
     Question,
     ReadBundle,
     ReadLastCounters,
@@ -70,6 +71,8 @@ class AcceptorAnswers:
                 return await self._deps.cluster.may_take(identity)
             case AskProbeAnswer(probe=probe):
                 return await self._deps.answer_probe(probe)
+            case PingHub():
+                return True
             case AssignDefaultGroup(identity=identity):
                 await self._deps.cluster.assign_default_group(identity)
                 return True

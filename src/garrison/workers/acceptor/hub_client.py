@@ -9,8 +9,9 @@ from typing import NamedTuple
 
 from garrison.channel.ports import AgentEvent
 from garrison.channel.server import AgentServer
+from garrison.ground.clock import Clock
 from garrison.ground.errors import PeerError
-from garrison.ground.tasks import start
+from garrison.ground.tasks import Stop, pause, start
 from garrison.pipeline.event_batch import event_of
 from garrison.registry.model import Agent
 from garrison.wire.counters import Counters
@@ -33,6 +34,7 @@ from garrison.workers.messages import (
     LookedUpAgent,
     LookUpAgent,
     MayTake,
+    PingHub,
     ReadBundle,
     Report,
 )
@@ -45,6 +47,28 @@ MAX_KEPT_BUNDLE_BYTES = 64 << 20
 """Bundles in memory. Halving it reads some again when many groups change; doubling it needs more memory in each
 acceptor."""
 HUB_AWAY = "the node is restarting"
+
+MAX_HUB_SILENCE_S = 7
+"""An acceptor whose hub does not answer for this time hands its agents over, and the log says so."""
+
+HUB_SILENT = "the node's main process does not answer"
+
+
+async def watch_hub(link: ControlLink, server: AgentServer, clock: Clock, stop: Stop) -> None:
+    """Sends the agents to other nodes while the hub is frozen, because this process would still answer their pings."""
+    while not stop.is_set():
+        ping, silent_s = start(link.ask(PingHub()), name="ping"), 0
+        try:
+            # Counting pauses keeps a stall of this process itself out of the measure.
+            while await pause(clock, 1.0, stop) and not ping.done():
+                silent_s += 1
+                if silent_s == MAX_HUB_SILENCE_S:
+                    server.hand_over(HUB_SILENT)
+        finally:
+            ping.cancel()
+            await asyncio.gather(ping, return_exceptions=True)  # a hub that has ended also ends this process
+        if not stop.is_set():
+            server.take_agents(HUB_SILENT)
 
 
 class HubBundle(NamedTuple):

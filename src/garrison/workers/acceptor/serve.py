@@ -24,7 +24,7 @@ from garrison.ground.tasks import TaskSet, pause
 from garrison.pipeline.event_counts_store import FIRST_ACCEPTOR, EventCounts
 from garrison.pipeline.progress import WrittenEvents
 from garrison.workers import messages
-from garrison.workers.acceptor.hub_client import HubPorts
+from garrison.workers.acceptor.hub_client import HubPorts, watch_hub
 from garrison.workers.control_link import ControlLink
 from garrison.workers.event_link import EventSender
 from garrison.workers.messages import (
@@ -98,6 +98,7 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
         task_set = TaskSet("acceptor")
         task_set.start(self._send_figures(server), name="figures")
         task_set.start(self._send_once_open(server), name="opened")
+        task_set.start(watch_hub(self.link, server, self._clock, self._stop), name="hub")
         freeze()
         try:
             await server.run(self._stop)

@@ -1,0 +1,62 @@
+"""Another node's report about an agent ends the connection here only when that node really has the agent."""
+
+from __future__ import annotations
+
+import asyncio
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from garrison.channel.request_client import CANNOT_SEND
+from garrison.node.agent_coordinator import AgentCoordinator
+from garrison.registry.statuses.store import AgentStatusTable
+from tests.support.clock import FakeClock
+from tests.support.wait import until
+
+
+class Agents:
+    """The agents' server, whose one agent gives `answer` to each request."""
+
+    def __init__(self, answer: bytes) -> None:
+        self._answer = answer
+        self.ended: list[str] = []
+
+    async def send_request(self, identity: str, target: str, payload: bytes | None) -> bytes:
+        return self._answer
+
+    def served_elsewhere(self, identity: str, node: str) -> None:
+        self.ended.append(identity)
+
+
+@pytest.mark.parametrize("epochs_ahead", [0, 1])
+@pytest.mark.parametrize(
+    ("answer", "is_released", "holder"),
+    [(b"ok", True, "w1"), (b"ok", False, "m2"), (CANNOT_SEND, True, "m2")],
+)
+def test_a_late_report_leaves_the_agent_on_the_node_where_it_answers(
+    answer: bytes, is_released: bool, holder: str, epochs_ahead: int
+) -> None:
+    class Coordinator(AgentCoordinator):
+        async def may_take(self, identity: str) -> bool:
+            return is_released
+
+    async def play() -> None:
+        node: Any = SimpleNamespace(node_name="w1", is_restricted=lambda name: False)
+        table = AgentStatusTable(node, "w1", FakeClock())
+        coordinator = Coordinator(
+            node, node, node, table, node, node, FakeClock(), master=None, guesses_groups=False
+        )
+        agents: Any = Agents(answer)
+        coordinator.agents = agents
+        table.on_change(coordinator.status_changed)
+        table.record_startup("001", "new", "v4.14.7")
+        own = table.by_id["001"]
+        late = replace(own, node="m2", session="old", epoch=own.epoch + epochs_ahead)
+        table.accept(late, 0.0)
+        await until(lambda: agents.ended or table.by_id["001"].node == "w1")
+        assert table.by_id["001"].node == holder and agents.ended == ["001"] * (holder == "m2")
+        assert table.by_id["001"].epoch == late.epoch + (holder == "w1")
+
+    asyncio.run(play())
