@@ -15,6 +15,7 @@ import pytest
 
 from garrison.config.model import HistoryBucketConfig, HistoryConfig
 from garrison.fabric.dispatcher import Dispatcher, ask_over
+from garrison.fabric.transfer_client import Transfers
 from garrison.ground.clock import SystemClock
 from garrison.ground.errors import Refused, StoreError
 from garrison.history.copies import serve
@@ -53,9 +54,9 @@ def own(tmp_path: Path) -> SegmentFolder:
 def test_a_copy_follows_merges_and_survives_its_node(
     tmp_path: Path, own: SegmentFolder, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(serve, "PIECE_BYTES", 1000)
     monkeypatch.setattr(serve, "PAGE_NAMES", 1)
     link: Any = DirectLink()
+    link.transfers = Transfers(SystemClock())
     Dispatcher(link, link, SystemClock()).add(HistoryCopies(link, own.logs, HistoryConfig(), SystemClock()))
     holder, copy = (
         HistoryCopies(link, tmp_path, HistoryConfig(copy_from=("..",)), SystemClock()),
@@ -111,6 +112,7 @@ def test_a_bucket_repairs_and_restores_a_history(
     tmp_path: Path, own: SegmentFolder, bucket: HistoryBucketConfig
 ) -> None:
     link: Any = DirectLink()
+    link.transfers = Transfers(SystemClock())
     wrong = HistoryCopies(
         link, own.logs, HistoryConfig(bucket=replace(bucket, secret_key="wrong")), SystemClock()
     )

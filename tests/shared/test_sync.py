@@ -221,10 +221,10 @@ def test_a_node_is_settled_when_it_has_all_files_and_not_those_of_the_first_roun
         worker = Node(hub, tmp_path, "worker", lambda: False)
         is_waiting, goes_on, do = asyncio.Event(), asyncio.Event(), worker.files.steps.do
 
-        async def slow(step: Step, revision: int) -> None:
+        async def slow(step: Step, revision: int, content: bytes | None) -> None:
             is_waiting.set()
             await goes_on.wait()
-            await do(step, revision)
+            await do(step, revision, content)
 
         worker.files.steps.do = slow  # type: ignore[method-assign]
         stop = Stop()

@@ -36,6 +36,8 @@ from garrison.fabric.link import (
     Removed,
 )
 from garrison.fabric.session_client import OPERATION_TIMEOUT_S
+from garrison.fabric.transfer_client import Transfers
+from garrison.ground.clock import SystemClock
 from garrison.ground.errors import EngineAway, FabricError, KeyTaken, Refused, WrongRevision
 from garrison.ground.tasks import Stop
 from tests.simulation.loop import Owner, SimLoop
@@ -152,6 +154,7 @@ class SimLink:
     """The link of one node process; see `garrison.fabric.link.ClusterLink`."""
 
     def __init__(self, hub: SimHub, node_name: str, owner: Owner) -> None:
+        self.transfers = Transfers(SystemClock())  # no simulated part starts a transfer
         self.node_name = node_name
         self.hub = hub
         self.owner = owner

@@ -21,6 +21,7 @@ class GatedLink:
         self._hub = hub
         self._plain = hub.link(node_name)
         self._gateway = gateway
+        self.transfers = self._plain.transfers
 
     def is_connected(self) -> bool:
         return self._plain.is_connected()

@@ -37,6 +37,7 @@ from garrison.fabric.link import (
     NodeAway,
     Removed,
 )
+from garrison.fabric.transfer_client import Transfers
 from garrison.ground.clock import Clock, SystemClock
 from garrison.ground.errors import Conflict, EngineAway, FabricError, KeyTaken, Refused, WrongRevision
 from garrison.ground.tasks import Stop, start
@@ -211,6 +212,7 @@ class MemoryLink:
     def __init__(self, hub: Hub, node_name: str) -> None:
         self.node_name = node_name
         self.hub = hub
+        self.transfers = Transfers(hub.clock)
 
     @property
     def _node(self) -> _Node:

@@ -180,11 +180,7 @@ class EngineLink(EngineConnection):
             raise FabricError(f"node {printable(node)} sent an invalid answer: {error.reason}") from error
 
     async def _request(self, session: EngineSession, subject: str, data: bytes, timeout_s: float) -> Msg:
-        """The answer. Ends when the connection is lost; the library alone would wait for the whole timeout."""
-        done = await first_of(session.client.request(subject, data, timeout=timeout_s), session.lost.wait())
-        if not isinstance(message := done.result(), Msg):
-            raise nats.errors.ConnectionClosedError
-        return message
+        return await session.wait_for(session.client.request(subject, data, timeout=timeout_s), timeout_s + 1)
 
     def serve(self, command: str, answer: Answer) -> None:
         self._calls.answers[command] = answer

@@ -24,6 +24,7 @@ from garrison.fabric.session_client import (
     client_context,
     open_session,
 )
+from garrison.fabric.transfer_client import Transfers
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import EngineAway, FabricError
@@ -75,6 +76,7 @@ class EngineConnection:
         other.
         """
         self.node_name = node_name
+        self.transfers = Transfers(clock)
         self.connected = asyncio.Event()
         self.refusal = ""
         """The reason why the cluster refuses this node, and the remedy; empty while it does not."""

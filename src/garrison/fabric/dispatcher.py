@@ -26,9 +26,9 @@ from garrison.ground.questions import (
     Question,
     SignedQuestion,
     Via,
-    answer_type,
-    decode,
+    decode_answer,
     encode,
+    encode_answer,
     plain,
     read_question,
 )
@@ -97,9 +97,7 @@ async def ask_over(link: ClusterLink, node: str, question: Question[A], within_s
         else (row.call_name, question)
     )
     try:
-        return decode(
-            await link.call(node, name, encode(sent), within_s or row.within_s), answer_type(question)
-        )
+        return decode_answer(question, await link.call(node, name, encode(sent), within_s or row.within_s))
     except PeerError as error:
         raise FabricError(f"node {printable(node)} sent an invalid answer: {error.reason}") from error
 
@@ -109,6 +107,7 @@ class Dispatcher:
 
     def __init__(self, link: ClusterLink, lease: Lease, clock: Clock) -> None:
         self._link = link
+        self.transfers = link.transfers
         self._lease = lease
         self._clock = clock
         self._handlers: dict[type[Question[Any]], Callable[[Any], Awaitable[Any]]] = {}
@@ -127,7 +126,8 @@ class Dispatcher:
         return {TABLE[kind].name: kind for kind in self._handlers if via in TABLE[kind].via}
 
     async def _answer(self, kind: type[Question[Any]], data: bytes) -> bytes:
-        return encode(await self._handlers[kind](read_question(data, kind)))
+        question = read_question(data, kind)
+        return encode_answer(question, await self._handlers[kind](question))
 
     async def ask(self, node: str, question: Question[A], within_s: float | None = None) -> A:
         """Return the answer of `node`, as `ask_over` does. This node answers itself without the engine."""

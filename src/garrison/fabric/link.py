@@ -12,10 +12,13 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from garrison.ground.errors import FabricError
 from garrison.ground.tasks import Stop
+
+if TYPE_CHECKING:
+    from garrison.fabric.transfer_client import Transfers
 
 MAX_VALUE_BYTES = 1 << 20
 """Longest value of a bucket, message of a subject, and request or answer of a call. Files may be longer. Halved: the
@@ -135,7 +138,7 @@ class Bucket(Protocol):
 
 
 class FileStore(Protocol):
-    """Contents by their SHA-256 (lower-case hex), which `get` checks."""
+    """Contents by their SHA-256 (lower-case hex), which `get` checks. Both directions have no deadline."""
 
     async def put(self, content: bytes) -> str:
         """Stores `content` and returns its digest. A second time changes nothing."""
@@ -154,6 +157,8 @@ class ClusterLink(Protocol):
     """One node's connection to the engine."""
 
     node_name: str
+    transfers: Transfers
+    """Paces all large data on this connection."""
 
     def is_connected(self) -> bool:
         """True while a member is reached; operations may still raise `EngineAway` without a majority."""

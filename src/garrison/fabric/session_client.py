@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import ssl
-from collections.abc import Iterator
+from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager
 from itertools import count
+from typing import Any, TypeVar
 
 import nats.errors
 import nats.js.errors
@@ -21,6 +22,9 @@ from nats.js.api import StreamConfig
 from garrison.fabric.identity.certificates import SERVER_NAME, IdentityFiles
 from garrison.ground.clock import Clock
 from garrison.ground.errors import EngineAway, FabricError, GarrisonError, StoreError
+from garrison.ground.tasks import first_of
+
+T = TypeVar("T")
 
 OPERATION_TIMEOUT_S = 5.0
 """Halved: slow disks cause failures. Doubled: callers wait longer for an engine that is away."""
@@ -76,6 +80,15 @@ class EngineClient(Client):
     the write are not read at all.
     """
 
+    async def _process_msg(self, sid: int, subject: bytes, reply: bytes, data: bytes, headers: bytes) -> None:
+        self._pings_outstanding = 0  # on a slow link, the answer to a ping waits behind these messages
+        await super()._process_msg(sid, subject, reply, data, headers)
+
+    @property
+    def server_name(self) -> str:
+        """The name of the connected member, as the engine writes it."""
+        return str(self._server_info.get("server_name", ""))
+
     async def _process_headers(self, headers: bytes | None) -> dict[str, str] | None:
         if headers is None or (headers.startswith(_OF_A_WRITE) and b"\r\nKV-Operation:" not in headers):
             return None
@@ -90,7 +103,7 @@ class EngineClient(Client):
 class EngineSession:
     """A live connection. `lost` is set when it is gone for good."""
 
-    def __init__(self, client: Client, member: str, clock: Clock) -> None:
+    def __init__(self, client: EngineClient, member: str, clock: Clock) -> None:
         self.client = client
         self.member = member
         self.lost = asyncio.Event()
@@ -123,6 +136,17 @@ class EngineSession:
             raise
         else:
             self._failing_since = None
+
+    async def wait_for(self, work: Coroutine[Any, Any, T], timeout_s: float) -> T:
+        """The result of `work`, inside `operation`. Ends at a loss of the connection, which the library does not."""
+
+        async def fail_at_loss() -> None:
+            await self.lost.wait()
+            raise nats.errors.ConnectionClosedError
+
+        async with asyncio.timeout(timeout_s):
+            result: T = (await first_of(work, fail_at_loss())).result()
+        return result
 
     def _failed(self) -> None:
         now = self._clock.monotonic()

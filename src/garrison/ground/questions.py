@@ -21,6 +21,9 @@ from msgspec import Meta, Struct
 from garrison.ground.errors import PeerError, Refused
 from garrison.ground.log import printable
 
+PACKED = b"\0"
+"""The first byte of an answer in MessagePack. No JSON text begins with it."""
+
 ANSWER_WITHIN_S = 5.0
 """Usual time for another node's answer. Halved, a busy node seems to fail; doubled, a node that is down delays the
 caller for longer."""
@@ -68,6 +71,15 @@ class SignedQuestion(Question[A], frozen=True, kw_only=True):
     """A question whose handler needs the caller's account. The asked node overwrites any account that a tool sends."""
 
     asked_by: Name = "?"
+
+
+class ChunkQuestion(Question[A], frozen=True, kw_only=True):
+    """A question for `length` bytes of large data. Its answer travels as MessagePack, because Base64 adds a third.
+
+    A node of 0.3.0 sends no length and ignores one. It gets and gives chunks of a fixed size, as JSON.
+    """
+
+    length: Annotated[int, Meta(ge=0, le=512 << 10)] = 0
 
 
 class Acknowledged(Struct, frozen=True):
@@ -144,6 +156,31 @@ def read_question(given: bytes | Document, kind: type[T]) -> T:
         return decode(given, kind) if isinstance(given, bytes) else convert(given, kind)
     except PeerError as error:
         raise Refused(f"Invalid request: {error.reason}", 1000) from error
+
+
+def encode_answer(question: Question[A], answer: A) -> bytes:
+    """Return an answer for another node."""
+    if isinstance(question, ChunkQuestion) and question.length:
+        return PACKED + msgspec.msgpack.encode(answer)
+    return encode(answer)
+
+
+def decode_answer(question: Question[A], data: bytes) -> A:
+    """Return the answer of another node; `PeerError` for anything else."""
+    kind = answer_type(question)
+    return (
+        unpack(data, kind)
+        if isinstance(question, ChunkQuestion) and data.startswith(PACKED)
+        else decode(data, kind)
+    )
+
+
+def unpack(data: bytes, kind: type[T]) -> T:
+    """Return an answer that begins with PACKED as `kind`; `PeerError` for anything else."""
+    try:
+        return msgspec.msgpack.decode(memoryview(data)[1:], type=kind)
+    except (msgspec.DecodeError, ValueError, RecursionError) as error:
+        raise PeerError(printable(str(error), 200)) from error
 
 
 def answer_type(question: Question[A]) -> type[A]:

@@ -10,6 +10,7 @@ import logging
 from collections.abc import Callable, Iterable, Sequence
 
 from garrison.fabric.dispatcher import Dispatcher, gather_answers, handler
+from garrison.fabric.transfer_client import Chunk, Transfer
 from garrison.ground.clock import Clock
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import Refused
@@ -95,9 +96,23 @@ class ClusterJobs:
         raise Refused(f"No agent is in the group '{printable(group)}'", 1000)
 
     async def _send(self, node: str, pieces: Sequence[JobPiece]) -> None:
-        for piece in pieces:
-            await self._dispatcher.ask(node, SendOrderPiece(piece))
-        await self._dispatcher.ask(node, RunJob(pieces[0].upload))
+        upload, order = pieces[0].upload, b"".join(piece.data for piece in pieces)
+
+        async def move(offset: int, length: int, timeout_s: float) -> Chunk:
+            data = order[offset : offset + length]
+            await self._dispatcher.ask(node, SendOrderPiece(JobPiece(upload, offset, data)), timeout_s)
+            return Chunk(data, len(order))
+
+        await self._dispatcher.transfers.run(
+            Transfer(
+                name=f"a job to {node}",
+                peer=node,
+                move=move,
+                max_bytes=len(order),
+                max_chunk_bytes=PIECE_BYTES,
+            )
+        )
+        await self._dispatcher.ask(node, RunJob(upload))
 
     @handler
     async def show(self, question: ShowJob) -> JobStatus:
@@ -138,7 +153,17 @@ class ClusterJobs:
         return await asyncio.to_thread(final_status, header, nodes, reports, names)
 
     async def _report(self, node: str, job: str, size: int) -> bytes:
-        offsets = range(0, size, PIECE_BYTES)
-        return b"".join(
-            [(await self._dispatcher.ask(node, ReadJobReport(job, at)))[:PIECE_BYTES] for at in offsets]
+        async def move(offset: int, length: int, timeout_s: float) -> Chunk:
+            return Chunk(
+                await self._dispatcher.ask(node, ReadJobReport(job, offset, length=length), timeout_s), size
+            )
+
+        return await self._dispatcher.transfers.read(
+            Transfer(
+                name=f"the report of {node}",
+                peer=node,
+                move=move,
+                max_bytes=size,
+                max_chunk_bytes=PIECE_BYTES,
+            )
         )

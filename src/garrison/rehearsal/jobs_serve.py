@@ -169,7 +169,9 @@ class NodeJobs:
     @handler
     async def report_piece(self, question: ReadJobReport) -> bytes:
         """Return a piece of the job's report."""
-        return self.find(question.job).report[question.offset : question.offset + PIECE_BYTES]
+        return self.find(question.job).report[
+            question.offset : question.offset + (question.length or PIECE_BYTES)
+        ]
 
     async def _run_job(self, job: KeptJob, order: JobOrder) -> None:
         reason = "the job ended with an internal error: see logs/ossec.log"

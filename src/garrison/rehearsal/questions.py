@@ -14,7 +14,16 @@ from typing import Annotated, Literal
 from msgspec import Meta
 
 from garrison.ground.errors import Refused
-from garrison.ground.questions import Acknowledged, Question, SignedQuestion, Via, encode, row, text_limit
+from garrison.ground.questions import (
+    Acknowledged,
+    ChunkQuestion,
+    Question,
+    SignedQuestion,
+    Via,
+    encode,
+    row,
+    text_limit,
+)
 from garrison.rehearsal.changes import RehearsalResult
 from garrison.rehearsal.hunt import HuntResult
 from garrison.rehearsal.orders import JobHeader, JobId, JobOrder, JobRequest
@@ -133,8 +142,8 @@ class AskJobProgress(Question[JobProgress], frozen=True):
 
 
 @row("job_report", Via.CALL)
-class ReadJobReport(Question[bytes], frozen=True):
-    """Return PIECE_BYTES of this node's encoded report."""
+class ReadJobReport(ChunkQuestion[bytes], frozen=True):
+    """Return a part of this node's encoded report; PIECE_BYTES without a length."""
 
     job: JobId
     offset: Amount

@@ -40,6 +40,9 @@ FOLDERS = {
 
 FILES = {"etc/authd.pass": "password"}
 
+FEED = "etc/vulnerabilities/feed.json"
+"""Names the parts of the vulnerability feed."""
+
 COMPLETE = "complete"
 """The key of the table's id. It exists once a master has published all its files."""
 

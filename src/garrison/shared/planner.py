@@ -6,16 +6,38 @@ recognizes a manifest that lost its files.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from garrison.fabric.table_id import TableCopy, TableId, is_mass_removal
 from garrison.shared import manifest
 from garrison.shared.group_store import AR_CONF
-from garrison.shared.manifest import DeleteFile, SharedItem, Step, Tree, WithdrawFile
+from garrison.shared.manifest import DeleteFile, PublishFile, SharedItem, Step, Tree, WithdrawFile
+from garrison.shared.settling import group_of
 
 RECOVER = "run garrison cluster recover --dry-run, then garrison cluster recover"
 
 MAX_DELETED_BY_HAND = 10
 """Files that an operator may always delete together on the master's disk. Halved: small clean-ups need a confirmation.
 Doubled: a small cluster loses more before the alarm."""
+
+
+def held_back(steps: Sequence[Step], moving: set[str]) -> set[str]:
+    """Return the paths of the steps that wait while the contents of `moving` are under way, including those.
+
+    The master publishes a group's files together. A deletion waits for its group or kind, because it may be half of a
+    renaming. The description of a feed waits for its parts.
+    """
+
+    def area(path: str) -> tuple[str | None, str]:
+        return manifest.kind_of(path), group_of(path)
+
+    def waits(step: Step) -> bool:
+        if isinstance(step, DeleteFile | WithdrawFile) or step.path == manifest.FEED:
+            return True
+        return isinstance(step, PublishFile) and bool(group_of(step.path))
+
+    areas = set(map(area, moving))
+    return moving | {step.path for step in steps if area(step.path) in areas and waits(step)}
 
 
 class SharedPlanner:

@@ -11,6 +11,7 @@ from garrison.ground.clock import Clock
 from garrison.ground.errors import FabricError, KeyTaken, PeerError, StoreError, WrongRevision
 from garrison.ground.log import ClusterAdapter, printable
 from garrison.shared import manifest
+from garrison.shared.content_sync import ContentSync
 from garrison.shared.local_store import REPLACED, LocalStore, item_of
 from garrison.shared.manifest import DeleteFile, PublishFile, SharedItem, Step, WithdrawFile, WriteFile
 from garrison.shared.manifest_sync import ManifestSync
@@ -62,7 +63,7 @@ class StepStore:
         self.authors: dict[str, tuple[str, str]] = {}
         """Path -> digest and author of a change by a tool, until it is published."""
 
-    async def carry_out(self, step: Step, revision: int) -> bool:
+    async def carry_out(self, step: Step, revision: int, contents: ContentSync) -> bool:
         """True when the step is done. A failure is logged, and the next round tries again.
 
         A node that lost the lease during a round publishes nothing more. Its last write fails in the engine, because it
@@ -72,7 +73,7 @@ class StepStore:
         if is_publishing and not self._is_master():
             return False
         try:
-            await self.do(step, revision)
+            await self.do(step, revision, contents.result(step))
         except (KeyTaken, WrongRevision):
             self._log.info("%s was changed meanwhile: comparing again", printable(step.path))
             return False
@@ -86,8 +87,11 @@ class StepStore:
             self._manifest.has_open_version = True
         return True
 
-    async def do(self, step: Step, revision: int) -> None:
-        """Carries out one step and raises its errors. `revision` is that of the manifest's entry, 0 for none."""
+    async def do(self, step: Step, revision: int, content: bytes | None = None) -> None:
+        """Carries out one step and raises its errors.
+
+        `revision` is that of the manifest's entry, 0 for none. `content` is the fetched content of a `WriteFile`.
+        """
         path, base = step.path, self._planner.base
         match step:
             case PublishFile():
@@ -107,8 +111,7 @@ class StepStore:
                 base.pop(path, None)
                 await self._keep(path, former)
             case WriteFile(item=item, edited=edited):
-                content = await self._manifest.store().get(item.digest)
-                if hashlib.sha256(content).hexdigest() != item.digest:
+                if content is None or hashlib.sha256(content).hexdigest() != item.digest:
                     raise PeerError("content does not have the digest of the manifest")
                 await self._set_aside(path)
                 await asyncio.to_thread(self._disk.write, path, content)

@@ -6,6 +6,7 @@ back.
 
     manifest_sync    follows the list of files in the engine
     planner          plans the round
+    content_sync     moves the contents that the plan needs, in the background
     step_store       carries out the plan
     group_store      holds the version of each group that agents get
     generated_store  writes the master's own files
@@ -32,6 +33,7 @@ from garrison.ground.log import ClusterAdapter, printable
 from garrison.ground.tasks import Stop, TaskSet, first_of, keep_running, pause
 from garrison.shared import manifest, merge
 from garrison.shared.change_store import SharedFileChanges
+from garrison.shared.content_sync import ContentSync
 from garrison.shared.generated_store import GeneratedFiles
 from garrison.shared.group_store import AR_CONF, GroupStore
 from garrison.shared.local_store import LocalStore
@@ -99,6 +101,7 @@ class SharedFiles:
         self._faults = WriteFaults(self._log)
         self.planner = SharedPlanner()
         self.manifest = ManifestSync(link, clock, entropy, self.planner, self._wake, self._log)
+        self.contents = ContentSync(self.manifest, self._disk, clock, self._wake)
         self.group_store = GroupStore(self._disk)
         self.generated = GeneratedFiles(root, self._disk, self.group_store, self._faults, self._log)
         self.steps = StepStore(
@@ -129,6 +132,7 @@ class SharedFiles:
                 await self.round()
                 await first_of(pause(self._clock, ROUND_S, stop), self._wake.wait())
         finally:
+            await self.contents.end()
             await task_set.end()
 
     async def round(self) -> None:
@@ -168,12 +172,22 @@ class SharedFiles:
         steps = self._plan({**local, **unread})
         waiting = self._waiting(steps, unread)
         steps = [step for step in steps if step.path not in waiting]
-        done = [step for step in steps if await self.steps.carry_out(step, seen.get(step.path, 0))]
+        late = await self.contents.late_paths(steps, local)
+        done = [
+            step
+            for step in steps
+            if step.path not in late
+            and await self.steps.carry_out(step, seen.get(step.path, 0), self.contents)
+        ]
+        await self.contents.release(late)
         undone = {step.path for step in steps} - {step.path for step in done}
         is_tried = undone <= self._faults.present.keys()
+        is_rest_tried = undone - late <= self._faults.present.keys()
         self._faults.last = self._faults.present
-        has_open_version = self.manifest.has_open_version or table is None or not table.id
-        if self.is_master() and is_tried and has_open_version:
+        is_first_version = table is None or not table.id
+        if self.is_master() and (
+            is_tried if is_first_version else is_rest_tried and self.manifest.has_open_version
+        ):
             table = await self.manifest.end_version()
         self._note_round(started, local, done)
         local = _after(local, done)  # a file that was deleted just now is no part of the base
@@ -191,7 +205,10 @@ class SharedFiles:
         for kind in sorted({kind for step in done if (kind := manifest.kind_of(step.path))}):
             for listener in self._listeners:
                 listener(kind)
-        if table is not None and is_tried:  # the next round takes changes that arrived since
+        can_analyze = all(manifest.kind_of(path) in ("groups", "vulnerabilities") for path in late)
+        if (
+            table is not None and is_rest_tried and can_analyze
+        ):  # the next round takes changes that arrived since
             self.settled.set()
 
     def _plan(self, local: dict[str, SharedItem]) -> list[Step]:

@@ -16,12 +16,13 @@ from garrison.ground.errors import PeerError, StoreError
 from garrison.ground.files import make_folder
 from garrison.ground.questions import decode
 from garrison.hosts.schema import moment_of
+from garrison.shared import manifest
 from garrison.vulnerabilities.decisions import DECISIONS_FORMAT, DecisionFile, FindingDecision
 from garrison.vulnerabilities.feeds.model import FeedError
 from garrison.vulnerabilities.questions import MAX_FEED_BYTES, PublishedFeed
 
 SHARED = "etc/vulnerabilities"
-FEED, DECISIONS = f"{SHARED}/feed.json", f"{SHARED}/decisions.json"
+FEED, DECISIONS = manifest.FEED, f"{SHARED}/decisions.json"
 
 MAX_KEPT_BYTES = 1 << 30
 """Former feeds on a node. Halved, the knowledge of a past day is less exact. Doubled, they take twice the disk."""

@@ -49,6 +49,9 @@ MEMBERS_ASKED = "$SYS.REQ.SERVER.PING.JSZ"
 TLS_TIME_LIMIT_S = 5
 """Halved: slow machines cannot connect. Doubled: silent connections stay for longer."""
 
+CATCH_UP_BYTES = 256 << 10
+"""Bytes in flight to a member that copies a table. All tables wait behind them: for one second at 2 Mbit/s."""
+
 LOG_SIZE_BYTES = 8 << 20
 LOG_FILES = 4
 FILE_STORE_BYTES = 8 << 30
@@ -236,6 +239,7 @@ jetstream {{
   sync_interval: always
   max_memory_store: {64 << 20}
   max_file_store: {FILE_STORE_BYTES}
+  max_outstanding_catchup: {CATCH_UP_BYTES}
 }}
 """
 

@@ -17,6 +17,8 @@ from garrison.fabric.connection_client import EngineConnection
 from garrison.fabric.link import check_size
 from garrison.fabric.session_client import MESSAGE_ABSENT
 from garrison.fabric.stream_sink import store_messages
+from garrison.fabric.transfer_client import ENGINE
+from garrison.fabric.transfer_window import MIN_CHUNK_BYTES
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import EngineAway
 
@@ -40,6 +42,8 @@ class EngineLog:
         self._stream, self._subject = f"LOG_{name}", f"log.{name}"
         self._entropy = entropy
         self._is_proven = False
+        self._entry_bytes = MIN_CHUNK_BYTES
+        """The expected size of the next entry, from the recent ones."""
 
     async def span(self) -> LogSpan:
         """Return the present entries."""
@@ -55,16 +59,20 @@ class EngineLog:
 
     async def read(self, sequence: int) -> tuple[datetime, bytes] | None:
         """Return an entry with the time at which the engine took it; None when the log does not have it."""
-        session = self._connection.session()
-        with session.operation(f"reading {self._stream}"):
-            try:
-                message = await session.streams.get_msg(self._stream, sequence)
-                assert message.time is not None
-                return message.time, message.data or b""
-            except nats.js.errors.NotFoundError as error:
-                if error.err_code != MESSAGE_ABSENT:
-                    raise
-        return None
+        async with self._connection.transfers.paced(ENGINE, self._entry_bytes) as timeout_s:
+            session = self._connection.session()
+            with session.operation(f"reading {self._stream}"):
+                try:
+                    message = await session.client.jetstream(timeout=timeout_s).get_msg(
+                        self._stream, sequence
+                    )
+                except nats.js.errors.NotFoundError as error:
+                    if error.err_code != MESSAGE_ABSENT:
+                        raise
+                    return None
+        assert message.time is not None
+        self._entry_bytes = max(len(message.data or b""), self._entry_bytes * 7 // 8, MIN_CHUNK_BYTES)
+        return message.time, message.data or b""
 
     async def append(self, entry: bytes) -> int:
         """Return the sequence of the entry, once a majority has it. After an error it may still be in the log."""

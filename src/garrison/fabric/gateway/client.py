@@ -26,6 +26,7 @@ from garrison.fabric.link import (
     Removed,
 )
 from garrison.fabric.stream_load import present_entries, without_ghosts
+from garrison.fabric.transfer_client import ENGINE, Chunk, Transfer
 from garrison.ground.errors import FabricError, PeerError, WrongRevision
 from garrison.ground.questions import TABLE, A, Question, answer_type, encode
 from garrison.ground.tasks import Stop
@@ -74,7 +75,7 @@ class GatewayLink(EngineLink):
         session, command = self.session(), TABLE[type(question)].name
         subject = messages.gateway_subject(self.node_name, gateway, command)
         with session.operation(f"requesting {command} from the gateway"):
-            message = await session.client.request(subject, encode(question), timeout=within_s)
+            message = await self._request(session, subject, encode(question), within_s)
         try:
             return messages.decode_answer(calls.decode_reply(message.data), answer_type(question))
         except PeerError as error:
@@ -171,14 +172,13 @@ class GatewayFiles:
         raise FabricError("a node with a worker's identity deletes no shared files")
 
     async def get(self, digest: str) -> bytes:
-        content = b""
-        while True:
-            chunk = await self._link.ask(messages.GetChunk(self._name, digest, len(content)))
-            content += chunk.data
-            if len(content) >= chunk.size:
-                break
-            if not chunk.data or chunk.size > MAX_FILE_BYTES:
-                raise FabricError(f"the gateway did not send the whole file {digest[:64]}")
+        async def move(offset: int, length: int, timeout_s: float) -> Chunk:
+            question = messages.GetChunk(self._name, digest, offset, length=length)
+            chunk = await self._link.ask(question, within_s=timeout_s)
+            return Chunk(chunk.data, chunk.size)
+
+        transfer = Transfer(name=digest, peer=ENGINE, move=move, max_bytes=MAX_FILE_BYTES)
+        content = await self._link.transfers.read(transfer)
         if hashlib.sha256(content).hexdigest() != digest:
             raise FabricError(f"the file {digest[:64]} has another content")
         return content

@@ -3,7 +3,8 @@
     gate.<node>.any.<command>          any gateway
     gate.<node>.<gateway>.<command>    this gateway: a watch stays where it began
 
-Both are JSON, with bytes in Base64. An answer has the type in its question's row, or is a `GatewayFailure`.
+Both are JSON, with bytes in Base64; see `ChunkQuestion` for the exception.
+An answer has the type in its question's row, or is a `GatewayFailure`.
 """
 
 from __future__ import annotations
@@ -17,8 +18,10 @@ from garrison.fabric.escape import escape
 from garrison.fabric.link import BucketEntry, NodeAway, Removed
 from garrison.ground.errors import EngineAway, FabricError, KeyTaken, Refused, WrongRevision
 from garrison.ground.questions import (
+    PACKED,
     A,
     Acknowledged,
+    ChunkQuestion,
     Count,
     Name,
     Question,
@@ -28,14 +31,14 @@ from garrison.ground.questions import (
     parse,
     row,
     text_limit,
+    unpack,
 )
 
-PAGE_BYTES = 400 * 1024
-"""A page ends after the entry that exceeds this size. Halved: twice as many requests for a large bucket. Doubled: a
-page with one long value may exceed the engine's longest message."""
+PAGE_BYTES = 64 * 1024
+"""A page ends after the entry that exceeds this size. It arrives within the client's timeout down to 128 kbit/s."""
 
 CHUNK_BYTES = 512 * 1024
-"""Part of a file in one answer. Halved: twice as many requests. Doubled: in Base64 it exceeds the longest message."""
+"""Part of a file in one answer to a node of 0.3.0, which names no length."""
 
 HELD_S = 5.0
 """Time for which a gateway holds a request for changes while there are none. Halved: twice as many requests. Doubled:
@@ -174,7 +177,7 @@ class FileChunk(Struct, frozen=True):
 
 
 @row("file", Via.GATEWAY)
-class GetChunk(Question[FileChunk], frozen=True):
+class GetChunk(ChunkQuestion[FileChunk], frozen=True):
     """Return a part of a file."""
 
     store: _Short
@@ -232,6 +235,8 @@ def encode_error(error: FabricError | Refused) -> bytes:
 
 def decode_answer(text: bytes, kind: type[A]) -> A:
     """The answer as `kind`. Raises the error that it holds, or `PeerError`."""
+    if kind is FileChunk and text.startswith(PACKED):
+        return unpack(text, kind)
     values = parse(text)
     failure = convert(values, GatewayFailure)
     if failure.error is None:

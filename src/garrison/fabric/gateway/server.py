@@ -15,6 +15,7 @@ from typing import Any
 
 from garrison.fabric.gateway import message as messages
 from garrison.fabric.gateway import rights
+from garrison.fabric.gateway.file_load import KEPT_S, RecentFiles
 from garrison.fabric.gateway.table import GatewayTable
 from garrison.fabric.link import Bucket, BucketEntry, CaughtUp, ClusterLink
 from garrison.ground.clock import Clock
@@ -29,8 +30,8 @@ from garrison.ground.errors import (
 )
 from garrison.ground.limits.rate import RateLimit
 from garrison.ground.log import printable
-from garrison.ground.questions import TABLE, Acknowledged, Question, decode, encode
-from garrison.ground.tasks import Stop, TaskSet, first_of, follow, keep_running
+from garrison.ground.questions import TABLE, Acknowledged, Question, decode, encode_answer
+from garrison.ground.tasks import Stop, TaskSet, first_of, follow, keep_running, pause
 
 log = logging.getLogger(__name__)
 
@@ -65,6 +66,7 @@ class Gateway:
         self._watched: dict[str, _Watched] = {}
         self._task_set = TaskSet("gateway")
         self._stop = Stop()
+        self._files = RecentFiles(link, clock)
         self._asked: Counter[str] = Counter()
         self._log_limit = RateLimit(burst=3, per_s=1 / 60)
         self.refused = 0
@@ -85,8 +87,10 @@ class Gateway:
 
     async def run(self, stop: Stop) -> None:
         """Follows the requested buckets until `stop`."""
-        await stop.wait()
+        while await pause(self._clock, KEPT_S, stop):
+            self._files.expire()
         self._stop.set()
+        await self._files.end()
         await self._task_set.end()
 
     async def answer(self, node: str, command: str, data: bytes) -> bytes:
@@ -98,7 +102,8 @@ class Gateway:
             kind = self.served.get(command)
             if kind is None:
                 raise Refused(f"Unknown command: {printable(command, 40)}")
-            return encode(await self._handlers[kind](node, decode(data, kind)))
+            question = decode(data, kind)
+            return encode_answer(question, await self._handlers[kind](node, question))
         except PeerError as error:
             self._note_refusal(node, error.reason)
             return messages.encode_error(Refused(error.reason))
@@ -233,8 +238,9 @@ class Gateway:
         name, offset = asked.store, asked.offset
         if name not in rights.READABLE_FILES:
             raise self._forbid(node, f"reading files of {printable(name, 64)}")
-        content = await (await self._link.files(name)).get(asked.digest)
-        return messages.FileChunk(size=len(content), data=content[offset : offset + messages.CHUNK_BYTES])
+        content = await self._files.get(name, asked.digest)
+        end = offset + (asked.length or messages.CHUNK_BYTES)
+        return messages.FileChunk(size=len(content), data=content[offset:end])
 
     async def _publish(self, node: str, asked: messages.PublishData) -> Acknowledged:
         subject, data = asked.subject, asked.data

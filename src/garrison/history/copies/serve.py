@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import fcntl
 import logging
+import os
 from pathlib import Path
 from typing import Annotated
 
@@ -17,10 +18,11 @@ from msgspec import Meta, Struct
 from garrison.config.model import HistoryConfig
 from garrison.fabric.dispatcher import ask_over, handler
 from garrison.fabric.link import ClusterLink
+from garrison.fabric.transfer_client import Chunk, Transfer
 from garrison.ground.clock import Clock
 from garrison.ground.errors import GarrisonError, PeerError, Refused
 from garrison.ground.log import printable
-from garrison.ground.questions import Question, Via, row, text_limit
+from garrison.ground.questions import ChunkQuestion, Count, Question, Via, row, text_limit
 from garrison.ground.tasks import Stop, every
 from garrison.history.folder_store import SegmentFolder, locked
 from garrison.history.keeper_serve import run_child
@@ -56,9 +58,10 @@ class SegmentNames(Struct, frozen=True):
 
 
 class SegmentPiece(Struct, frozen=True):
-    """Bytes of a file; fewer than PIECE_BYTES at its end."""
+    """Bytes of a file, and its whole size. A node of 0.3.0 sends no size, and fewer than PIECE_BYTES at the end."""
 
     data: Annotated[bytes, Meta(max_length=PIECE_BYTES)]
+    size: Count = 0
 
 
 @row("history_segments", Via.CALL)
@@ -70,7 +73,7 @@ class ListSegments(Question[SegmentNames], frozen=True):
 
 
 @row("history_piece", Via.CALL)
-class ReadSegment(Question[SegmentPiece], frozen=True):
+class ReadSegment(ChunkQuestion[SegmentPiece], frozen=True):
     """Reads a piece of a node's own segment."""
 
     kind: Kind
@@ -99,15 +102,15 @@ class HistoryCopies:
     async def _read(self, asked: ReadSegment) -> SegmentPiece:
         folder, segment = SegmentFolder(self._logs, asked.kind), decode_segment(asked.name)
 
-        def read() -> bytes:
+        def read() -> SegmentPiece:
             if segment is None or not (asked.offset or folder.verify(segment.sealed)):
                 raise Refused("the node has no such segment")
             with (folder.path / segment.path).open("rb") as file:
                 file.seek(asked.offset)
-                return file.read(PIECE_BYTES)
+                return SegmentPiece(file.read(asked.length or PIECE_BYTES), os.fstat(file.fileno()).st_size)
 
         try:
-            return SegmentPiece(await asyncio.to_thread(read))
+            return await asyncio.to_thread(read)
         except OSError as error:
             raise Refused(f"the segment cannot be read: {error.strerror}") from error
 
@@ -167,13 +170,16 @@ class HistoryCopies:
         await asyncio.to_thread(_remove_replaced, folder, wanted)
 
     async def _fetch(self, folder: SegmentFolder, segment: Segment) -> bytes:
-        pieces = []
-        for offset in range(0, MAX_FILE_BYTES, PIECE_BYTES):
-            piece = await ask_over(self._link, folder.owner, ReadSegment(folder.kind, segment.name, offset))
-            pieces.append(piece.data)
-            if len(piece.data) < PIECE_BYTES:
-                return b"".join(pieces)
-        raise PeerError("a segment is too large")
+        async def move(offset: int, length: int, timeout_s: float) -> Chunk:
+            question = ReadSegment(folder.kind, segment.name, offset, length=length)
+            piece = await ask_over(self._link, folder.owner, question, timeout_s)
+            has_more = len(piece.data) == PIECE_BYTES
+            return Chunk(piece.data, piece.size or offset + len(piece.data) + has_more)
+
+        name = f"the history of {folder.owner}"
+        return await self._link.transfers.read(
+            Transfer(name=name, peer=folder.owner, move=move, max_bytes=MAX_FILE_BYTES)
+        )
 
 
 def _remove_replaced(folder: SegmentFolder, wanted: set[Segment]) -> None:

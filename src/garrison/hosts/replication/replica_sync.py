@@ -89,7 +89,7 @@ class HostReplica:
         try:
             (await first_of(stop.wait(), self._listen(stop), self._follow(stop))).result()
         finally:
-            self.snapshots.expire(0)
+            self.snapshots.expire(is_ending=True)
             await self._writer.end()
 
     async def _listen(self, stop: Stop) -> None:

@@ -1,0 +1,101 @@
+"""Large data crosses a slow link between nodes in about the time of a plain copy, and delays nothing else."""
+
+from __future__ import annotations
+
+import os
+import time
+
+from tests.network.site import Host, Site
+
+LARGE = "etc/lists/large.bin"
+RULE = '<group name="own,"><rule id="100001" level="5"><match>x</match><description>x</description></rule></group>\n'
+ROUND_S = 4.0
+"""The master notices an edit within two seconds, and the status is read once in a while."""
+
+
+def publish(master: Host, size_bytes: int, path: str = LARGE) -> bytes:
+    content = os.urandom(size_bytes)
+    (master.home / "incoming").write_bytes(content)
+    (master.home / path).parent.mkdir(exist_ok=True)
+    (master.home / "incoming").rename(master.home / path)
+    return content
+
+
+def is_under_way(host: Host, name: str = LARGE) -> bool:
+    return any(f"{name} is under way" in notice for notice in host.ask("status")["notices"])
+
+
+def assert_arrives(site: Site, master: Host, distant: Host, size_bytes: int, bits_per_s: int) -> None:
+    """Meanwhile a new rule arrives, and the distant node enrolls agents without losing the engine or the master."""
+    log_start, plain_s = len(distant.log()), size_bytes * 8 / bits_per_s
+    content, began = publish(master, size_bytes), time.monotonic()
+    site.wait(lambda: is_under_way(distant) or is_under_way(master), 15, "the status names the transfer")
+    rule = f"etc/rules/{distant.name}{size_bytes}.xml"
+    (master.home / rule).write_text(RULE.replace("100001", str(100000 + size_bytes // 10000)))
+    site.wait((distant.home / rule).exists, within_s=10, what="the small file")
+    assert not (distant.home / LARGE).exists(), "the large file is still under way"
+    slowest_s = 0.0
+
+    def has_arrived() -> bool:
+        nonlocal slowest_s
+        asked_at = time.monotonic()
+        if distant.name == "restricted":  # it may not add agents by itself
+            distant.nodes()
+        else:
+            distant.ask("add_agent", name=f"agent{time.monotonic_ns()}")
+        slowest_s = max(slowest_s, time.monotonic() - asked_at)
+        time.sleep(0.5)
+        return (distant.home / LARGE).exists()
+
+    site.wait(has_arrived, within_s=began + 1.5 * plain_s + ROUND_S - time.monotonic(), what="the large file")
+    print(
+        f"plain {plain_s:.1f} s, took {time.monotonic() - began:.1f} s, slowest enrollment {slowest_s:.2f} s"
+    )
+    assert (distant.home / LARGE).read_bytes() == content
+    assert slowest_s < 4
+    assert "is away" not in distant.log()[log_start:] and "no longer the master" not in master.log()
+    (master.home / LARGE).unlink()
+    site.wait(lambda: not (distant.home / LARGE).exists())
+
+
+def test_a_distant_worker_gets_large_files_at_any_rate_and_resumes_after_a_cut(site: Site) -> None:
+    master = site.manager("m", "--nodes", "192.0.2.1")
+    worker = site.manager("w", "--node-type", "worker", "--nodes", master.address)
+    site.start(master, worker)
+    site.network.limit_rate("w", "2mbit")
+    assert_arrives(site, master, worker, 5_000_000, 2_000_000)
+    site.network.limit_rate("w", "256kbit")
+    assert_arrives(site, master, worker, 600_000, 256_000)
+
+    site.network.limit_rate("w", "2mbit")
+    received = site.network.received_bytes("w")
+    content = publish(master, 3_000_000)
+    site.wait(lambda: site.network.received_bytes("w") > received + 2_000_000)
+    site.network.cut_off("w")
+    site.wait(lambda: "large.bin keeps failing" in str(worker.ask("status")["problems"]), what="the problem")
+    site.network.join("w")
+    site.wait((worker.home / LARGE).exists)
+    assert (worker.home / LARGE).read_bytes() == content
+    assert site.network.received_bytes("w") < received + 4_000_000
+
+
+def test_a_distant_member_and_a_restricted_node_behind_a_delay_get_a_large_file(site: Site) -> None:
+    addresses = [site.host(name).address for name in ("m", "near", "far")]
+    nodes = ("--nodes", ",".join(addresses))
+    master = site.manager("m", *nodes)
+    near, far = (site.manager(name, "--node-type", "worker", *nodes) for name in ("near", "far"))
+    site.host("restricted")
+    site.start(master, near, far)
+    identity = str(site.folder / "restricted.identity")
+    assert master.garrison("cluster", "issue", "restricted", "--out", identity).returncode == 0
+    restricted = site.manager("restricted", "--node-type", "worker", "--identity", identity, *nodes)
+    site.network.impair("far", 0.05, 0.0)
+    site.network.limit_rate("far", "2mbit", both_ways=True)
+    assert_arrives(site, master, far, 5_000_000, 2_000_000)
+
+    site.network.lift_rate_limit("far")
+    site.network.repair("far")
+    site.network.impair("restricted", 0.05, 0.0)
+    site.start(restricted)
+    site.network.limit_rate("restricted", "2mbit")
+    assert_arrives(site, master, restricted, 5_100_000, 2_000_000)
