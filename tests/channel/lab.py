@@ -60,6 +60,7 @@ class Node:
         self.events: list[AgentEvent] = []
         self.statuses: list[tuple[Any, ...]] = []
         self.lost: list[str] = []
+        self.sent_away: list[str] = []
         self.bundles: dict[tuple[str, ...], Bundle] = {}
         self.may = True
         self.is_cut_off = False
@@ -69,7 +70,7 @@ class Node:
         self.keep_events, self.count = True, 0
         self.free = asyncio.Event()
         self.free.set()
-        self.config = RemoteConfig(local_ip="127.0.0.1", port=free_port(), **config)
+        self.config = RemoteConfig(**{"local_ip": "127.0.0.1", "port": free_port(), **config})
         self.unwritten: list[Callable[[], None]] = []
         deps = AgentServerDependencies(
             keys=self, bundles=self, statuses=self, cluster=self, events=self,
@@ -120,6 +121,9 @@ class Node:
     def record_shutdown(self, identity: str, session: str) -> None:
         self.statuses.append(("shutdown", identity))
 
+    def record_sent_away(self, identity: str, session: str) -> None:
+        self.sent_away.append(identity)
+
     def record_lost(self, identity: str, session: str) -> None:
         self.lost.append(identity)
 
@@ -168,16 +172,19 @@ def scene(coroutine: Any) -> None:
 class UdpAgent:
     """A stock agent that speaks UDP."""
 
-    def __init__(self, agent: Agent, port: int) -> None:
+    def __init__(self, agent: Agent, port: int, address: str = "127.0.0.1") -> None:
         self._agent = StockAgent(agent)
         self._key = agent_message.derive(agent.entry)
         self._sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self._sock.setblocking(False)
-        self._sock.connect(("127.0.0.1", port))
+        self._sock.connect((address, port))
 
     def send(self, *messages: bytes) -> None:
         for message in messages:
             self._sock.send(self._agent.seal(message))
+
+    def send_after(self, header: bytes, message: bytes) -> None:
+        self._sock.send(header + self._agent.seal(message))
 
     def send_raw(self, data: bytes) -> None:
         self._sock.send(data)

@@ -21,7 +21,8 @@ from typing import Any
 
 import pytest
 
-from garrison.channel.peer_server import TcpPeer, UdpPeers
+from garrison.channel.datagram_server import Route, UdpPeers
+from garrison.channel.peer_server import PeerHost, TcpPeer
 from garrison.channel.ports import AgentServerDependencies
 from garrison.channel.server import AgentServer
 from garrison.config.model import InternalOptions
@@ -107,18 +108,16 @@ class Transport(asyncio.Transport):
             self.protocol.connection_lost(None)
 
 
-class Datagrams(asyncio.DatagramTransport):
-    """Datagrams in memory; the port of an address is the recording's connection number."""
+class Datagrams(UdpPeers):
+    """Records the datagrams to agents. The recording delivers those of agents, so the socket stays unused."""
 
-    def __init__(self, heard: dict[int, Heard], clock: Any) -> None:
-        super().__init__()
-        self.heard, self.clock = heard, clock
+    def __init__(self, host: PeerHost, heard: dict[int, Heard]) -> None:
+        super().__init__(host, socket.socket(type=socket.SOCK_DGRAM | socket.SOCK_NONBLOCK))
+        self.heard = heard
 
-    def is_closing(self) -> bool:
-        return False
-
-    def sendto(self, data: Any, addr: Any = None) -> None:
-        self.heard.setdefault(addr[1], Heard()).envelopes.append((self.clock.monotonic(), bytes(data)))
+    def send(self, data: bytes, route: Route) -> bool:
+        self.heard.setdefault(route.address[1], Heard()).envelopes.append((self._host.now(), data))
+        return True
 
 
 class AllAlive:
@@ -162,8 +161,6 @@ class Replay:
             deps,
         )
         self.server.driver.handover.checks = AllAlive()  # type: ignore[assignment]
-        with socket.socket(type=socket.SOCK_DGRAM) as unused:  # the recording delivers the datagrams
-            self.datagrams = UdpPeers(self.server.driver, unused)
         self.heard: dict[int, Heard] = {}
         self.transports: dict[int, Transport] = {}
         self.offered = deque(self._bundles_by_time())
@@ -202,7 +199,7 @@ class Replay:
         return Bundle(data, hashlib.md5(data, usedforsecurity=False).hexdigest())
 
     async def play(self) -> None:
-        self.datagrams.connection_made(Datagrams(self.heard, self.node.clock))
+        self.datagrams = Datagrams(self.server.driver, self.heard)
         for event in self.events:
             wait_s = event["t_ms"] / 1000 - self.node.clock.monotonic()
             await self.node.clock.advance(max(0.0, wait_s))
@@ -213,6 +210,7 @@ class Replay:
             elif event.get("is_order"):
                 await self._order(event["plaintext"].encode())
         await self.node.clock.advance(120)
+        self.datagrams.close()
         for task in self.tasks:
             task.cancel()
         await self.server._end()
@@ -241,7 +239,7 @@ class Replay:
             case None:
                 data = bytes.fromhex(event["hex"])
                 if number not in self.transports:
-                    self.datagrams.datagram_received(data, ("127.0.0.1", number))
+                    self.datagrams.receive(data, Route(("127.0.0.1", number), []))
                 elif not self.transports[number].closing:
                     self.transports[number].protocol.data_received(data)
                     self.server.driver.intake.process_received()  # the test's clock does not run

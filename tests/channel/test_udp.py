@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from garrison.channel import peer_server
+import pytest
+
+from garrison.channel import datagram_server
+from garrison.channel.draining_connections import CLOSE_AFTER_S
 from garrison.ground.tasks import start
 from garrison.registry.model import Agent
 from garrison.wire import control
-from tests.channel.lab import DB, WEB, Bundle, Node, UdpAgent, running, scene
+from tests.channel.lab import DB, LATE, WEB, Bundle, Node, UdpAgent, running, scene
 from tests.support.peers.stock_agent import UNAME, StockAgent
 from tests.support.wait import until
 
@@ -124,9 +127,89 @@ def test_only_whose_datagram_opened_is_kept_and_not_forever(tmp_path: Path) -> N
                 junk.close()
             good.send(b"1:a:undisturbed")
             await until(lambda: node.events)
-            await until(lambda: len(table) == 1)
-            await node.clock.advance(peer_server.UDP_IDLE_S + 2)
+            good.send(KEEPALIVE)
+            assert await good.receive() == control.ACK
+            await node.clock.advance(2)
+            assert len(table) == 1
+            await node.clock.advance(datagram_server.UDP_IDLE_S + 2)
             assert len(table) == 0 and node.server.connected() == 0
             good.close()
+
+    scene(play())
+
+
+def test_datagrams_of_one_agent_from_several_ports_share_its_session(tmp_path: Path) -> None:
+    async def play() -> None:
+        async with running(Node(tmp_path, protocols=BOTH)) as node:
+            ports = [UdpAgent(LATE, node.port) for _ in range(4)]
+            ports[0].send(STARTUP)
+            lines = [b"%d" % number for number in range(100)]
+            for number, line in enumerate(lines):
+                ports[number % 4].send(b"1:a:" + line)
+            await until(lambda: [event.text for event in node.events] == lines)
+            ports[2].send(KEEPALIVE)
+            assert await ports[2].receive() == control.ACK
+            assert node.asked == ["777"] and node.lost == []
+            assert not any(node.server.report().dropped.values())
+
+    scene(play())
+
+
+@pytest.mark.parametrize("local_ip", ["0.0.0.0", "::"])
+def test_an_answer_leaves_from_the_address_that_the_agent_used(tmp_path: Path, local_ip: str) -> None:
+    async def play() -> None:
+        async with running(Node(tmp_path, protocols=BOTH, local_ip=local_ip)) as node:
+            agent = UdpAgent(WEB, node.port, "127.0.0.77")
+            agent.send(STARTUP)
+            assert await agent.receive() == control.ACK
+
+    scene(play())
+
+
+def test_the_proxy_header_of_the_first_datagram_counts_for_the_later_ones(tmp_path: Path) -> None:
+    async def play() -> None:
+        node = Node(tmp_path, protocols=BOTH, proxy_protocol=True, proxy_trusted=("127.0.0.1",))
+        node.known["009"] = Agent(id="009", name="far", ip="10.1.2.3", key="9" * 64)
+        async with running(node):
+            agent = UdpAgent(node.known["009"], node.port)
+            agent.send_after(b"PROXY TCP4 10.1.2.3 10.0.0.1 40000 1514\r\n", STARTUP)
+            assert await agent.receive() == control.ACK
+            agent.send(b"1:a:without a header")
+            await until(lambda: node.events)
+
+    scene(play())
+
+
+def test_a_proxy_header_that_is_not_expected_is_named(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def play() -> None:
+        async with running(Node(tmp_path, protocols=BOTH)) as node:
+            UdpAgent(WEB, node.port).send_after(b"PROXY TCP4 10.1.2.3 10.0.0.1 40000 1514\r\n", STARTUP)
+            await until(lambda: "PROXY protocol header of a balancer" in caplog.text)
+
+    scene(play())
+
+
+def test_a_node_that_takes_no_agents_counts_their_datagrams_and_closes_after_the_last_one(
+    tmp_path: Path,
+) -> None:
+    async def play() -> None:
+        async with running(Node(tmp_path, protocols=BOTH)) as node:
+            served, refused = UdpAgent(WEB, node.port), UdpAgent(LATE, node.port)
+            served.send(STARTUP)
+            await served.receive()
+            node.server.refuse_new_agents("drained")
+            refused.send(STARTUP, *[b"1:a:lost"] * 9)
+            await until(lambda: node.server.report().dropped["refused_datagrams"] == 10)
+            await node.clock.advance(2)
+            served.send(KEEPALIVE)
+            assert await served.receive() == control.ACK
+            assert node.server.move("001", 0) and await served.receive() == control.FORCE_RECONNECT
+            assert await node.server.let_go("001") and node.sent_away == ["001"]
+            await node.clock.advance(CLOSE_AFTER_S + 2)
+            with pytest.raises(ConnectionRefusedError):
+                served.send(STARTUP)
+                await served.receive()
 
     scene(play())

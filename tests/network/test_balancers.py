@@ -15,8 +15,13 @@ STOCK = "garrison.receipts=0\n"
 """An agent with this option notices a dead connection only after `time-reconnect`, as a stock agent does."""
 
 
-def start_nodes(site: Site, *, workers: int = 1, protocol: str = "tcp", internal: str = "") -> list[Host]:
-    """Start the master m1 and the workers w1, w2, ...; `internal` are the internal options of the workers."""
+def start_nodes(
+    site: Site, *, workers: int = 1, protocol: str = "tcp", internal: str = "", proxy: str = ""
+) -> list[Host]:
+    """Start the master m1 and the workers w1, w2, ...; `internal` are the internal options of the workers.
+
+    All nodes trust the PROXY headers of the host `proxy`.
+    """
     master = site.host("m1")
     nodes = [site.manager("m1", "--nodes", master.address)]
     for number in range(1, workers + 1):
@@ -24,6 +29,10 @@ def start_nodes(site: Site, *, workers: int = 1, protocol: str = "tcp", internal
         set_internal(nodes[-1], internal)
     for node in nodes:
         node.configure("remote", protocol=protocol)
+        if proxy:
+            trust = f"<proxy_protocol>yes</proxy_protocol><proxy_trusted>{site.host(proxy).address}</proxy_trusted>"
+            path = node.home / "etc/ossec.conf"
+            path.write_text(path.read_text().replace("</remote>", f"{trust}</remote>", 1))
     site.start(*nodes)
     site.wait_for_cluster(*nodes)
     return nodes
@@ -149,3 +158,75 @@ def test_agents_leave_a_frozen_node_behind_nginx(site: Site) -> None:
     assert set(connect(site, master, agents).values()) == {"m1", "w1", "w2"}
     workers[0].freeze()
     wait_for_lines(site, agents, [master, workers[1]], within_s=60)
+
+
+def test_rebalance_stops_at_a_hash_and_a_drain_names_the_agent_without_a_node(site: Site) -> None:
+    master, worker = start_nodes(site)
+    start_hand_written(site, "hash $remote_addr consistent;", [master, worker])
+    direct = [site.agent(name, worker.address) for name in ("d1", "d2", "d3")]
+    agents = [*make_agents(site, ["a1", "a2", "a3"]), *direct]
+    for agent in direct:
+        agent.configure("enrollment", delay_after_enrollment="1")
+    connect(site, master, agents[::-1])
+    site.wait(lambda: master.ask("rebalance", dry_run=True)["why_not"] is None, within_s=90, what="steady")
+    done = master.garrison("cluster", "rebalance", "--wait", "55")
+    assert done.returncode == 1 and "chooses by a hash" in done.stdout, done.stdout + done.stderr
+    assert sum("reconnect message was received" in agent.log() for agent in agents) == 1
+    drained = master.garrison("cluster", "drain", "w1", "--yes")
+    for output in (drained.stdout, master.garrison("cluster", "status").stdout):
+        assert all(f"({agent.name})" in output for agent in direct) and "(a1)" not in output, output
+    assert master.active_agents() == dict.fromkeys(["a1", "a2", "a3"], "m1")
+
+
+def make_udp_agents(site: Site, names: Iterable[str]) -> list[Host]:
+    agents = make_agents(site, names)
+    for agent in agents:
+        agent.configure("server", protocol="udp")
+    return agents
+
+
+def test_udp_agents_behind_the_generated_nginx_leave_a_drained_node(site: Site) -> None:
+    master, worker = nodes = start_nodes(site, protocol="tcp,udp", proxy="lb")
+    start_generated(site, master, "nginx", "--send-proxy")
+    agents = make_udp_agents(site, ["a1", "a2"])
+    assert set(connect(site, master, agents).values()) == {"m1", "w1"}
+    wait_for_lines(site, agents, nodes, within_s=10)
+    assert master.garrison("cluster", "drain", "w1", "--yes", "--wait", "0").returncode == 0
+    wait_for_lines(site, agents, [master], within_s=60)
+    assert "Invalid ID" not in worker.log() + master.log()
+
+
+def test_no_line_of_a_udp_agent_is_lost_when_nginx_spreads_it_over_workers(site: Site) -> None:
+    master, worker = start_nodes(site, protocol="tcp,udp", internal="garrison.acceptors=2\n")
+    block = f"server {{ listen 1514 udp; proxy_pass {worker.address}:1514; }}"
+    block += f"server {{ listen 1515; proxy_pass {master.address}:1515; }}"
+    site.nginx_with_stream("lb", block, workers=4)
+    (agent,) = make_udp_agents(site, ["a1"])
+    connect(site, master, [agent])
+    write_lines(agent, "burst", range(3000))
+    site.wait(lambda: worker.ask("status")["events"] >= 3000, what="all lines")
+    assert not any(worker.ask("status")["dropped"].values())
+
+
+@pytest.mark.parametrize(
+    ("first", "floating", "agents_own"),
+    [("192.0.2.1", "192.0.2.100", "192.0.2.2"), ("2001:db8::1", "2001:db8::100", "2001:db8::2")],
+)
+def test_udp_answers_leave_from_an_address_that_came_after_the_start(
+    site: Site, first: str, floating: str, agents_own: str
+) -> None:
+    site.host("m1", first)
+    site.host("a1", agents_own)
+    master = site.manager("m1", "--nodes", first, "--bind", "::" if ":" in first else "0.0.0.0")
+    master.configure("remote", protocol="tcp,udp", ipv6="yes" if ":" in first else "no")
+    master.configure("auth", ipv6="yes" if ":" in first else "no")
+    site.start(master)
+    options = (
+        ("nodad", "preferred_lft", "0") if ":" in first else ()
+    )  # so that the kernel prefers the first address
+    prefix = 64 if ":" in first else 24
+    assert master.run("ip", "address", "add", f"{floating}/{prefix}", "dev", "eth0", *options).returncode == 0
+    agent = site.agent("a1", floating)
+    agent.configure("server", protocol="udp")
+    agent.configure("enrollment", delay_after_enrollment="1")
+    assert connect(site, master, [agent]) == {"a1": "m1"}

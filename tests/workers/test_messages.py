@@ -50,6 +50,7 @@ SAMPLES: dict[Any, list[m.Message]] = {
         m.AgentKeepalive("001", "s", Keepalive(uname="Linux", labels='"a":b'), True),
         m.AgentStopped("001", "s"),
         m.AgentLost("001", "s"),
+        m.AgentSentAway("001", "s"),
         m.UnchangedAgents((("001", "s"), ("002", "t"))),
         m.HelloRefused("001", 2),
         m.AgentLeft("001", Counters(3, 4), 10, 0),

@@ -28,7 +28,6 @@ from garrison.ground.limits.pending_connections import SMALL_BYTES, PendingConne
 from garrison.ground.log import ProgramAdapter
 from garrison.ground.tasks import TaskSet
 from garrison.registry.model import Agent
-from garrison.wire.health_check import FRAMED_PING
 
 MAX_UNIDENTIFIED = 8192
 """Half of it drops agents when a whole fleet connects at once; twice gives an attacker more memory and open files."""
@@ -136,8 +135,6 @@ class AgentAdmission:
         """True when the first data of a connection may be processed now; otherwise `TcpPeer.admitted` follows."""
         if not self.has_memory(peer, len(early)):
             return False
-        if early == FRAMED_PING:
-            return True  # a health check that waits in the queue would fail
         if self.queue.enter(peer, peer.source, self._host.now(), self._unfinished):
             return True
         if len(early) <= SMALL_BYTES:

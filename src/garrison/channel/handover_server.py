@@ -67,7 +67,7 @@ class AgentHandover:
         self._intake = intake
         self._draining: DrainingConnections[Peer] = DrainingConnections()
         self._moved: set[Peer] = set()
-        """Connections of agents that were asked to connect elsewhere: their end is not reported as a loss."""
+        """Connections of agents that were asked to connect elsewhere: they count as disconnected from their end on."""
         self._lingering: OrderedDict[TcpPeer, float] = OrderedDict()
         self.checks = ConnectionChecks(requests, deps.clock, self._end_cut)
         self.redirected = RedirectedAgents()
@@ -236,6 +236,8 @@ class AgentHandover:
             lingering.abort()
         if self._port.datagrams is not None:
             self._port.datagrams.sweep(now)
+            if self.reasons and not len(self._port.datagrams):
+                self._port.close()  # no agent needs the socket, and only a closed port tells a balancer to pass it
         self.redirected.forget_old(now)
         for peer, step in self._draining.due(now, self._intake.is_busy, self._intake.is_unread):
             if step is DepartureStep.HALF_CLOSE:
@@ -272,8 +274,10 @@ class AgentHandover:
         if not self._connections.leave(identity, peer):
             return
         self._counters.note(peer)
-        if peer.session.is_greeted and peer not in self._moved:
-            self._deps.statuses.record_lost(identity, self._reports.session_name(peer))
+        if peer.session.is_greeted:
+            statuses = self._deps.statuses
+            record = statuses.record_sent_away if peer in self._moved else statuses.record_lost
+            record(identity, self._reports.session_name(peer))
         if self._deps.claims is not None:
             self._deps.claims.left(identity, self._counters.last(identity))
 

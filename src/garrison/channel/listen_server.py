@@ -10,7 +10,8 @@ import contextlib
 import resource
 import socket
 
-from garrison.channel.peer_server import PeerHost, TcpPeer, UdpPeers
+from garrison.channel.datagram_server import UdpPeers
+from garrison.channel.peer_server import PeerHost, TcpPeer
 from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.ground.errors import ConfigError, Fault
 
@@ -103,7 +104,7 @@ class AgentPort:
             except ConfigError:
                 self.close()
                 raise
-            _, self.datagrams = await loop.create_datagram_endpoint(lambda: UdpPeers(host, sock), sock=sock)
+            self.datagrams = UdpPeers(host, sock)
 
     def _open_socket(self, kind: socket.SocketKind) -> socket.socket:
         return open_socket(self._config, self._options, kind, reuse_port=self._reuse_port)
@@ -119,5 +120,5 @@ class AgentPort:
         """Closes all listening sockets."""
         self.stop_accepting()
         if self.datagrams is not None:
-            self.datagrams.close()
-            self.datagrams = None
+            datagrams, self.datagrams = self.datagrams, None
+            datagrams.close()

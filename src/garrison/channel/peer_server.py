@@ -1,4 +1,4 @@
-"""The sockets of port 1514: TCP connections, and the datagrams of all UDP agents. They pass data to sessions."""
+"""The TCP connections of port 1514, which pass data to sessions, and the interfaces that they share with UDP."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import socket
 import struct
 import sys
 import termios
-from collections import Counter, OrderedDict
+from collections import Counter
 from typing import Protocol, cast
 
 from garrison.channel.ports import AgentEvent
@@ -26,22 +26,8 @@ from garrison.wire.counters import Counters
 from garrison.wire.health_check import FRAMED_PING
 from garrison.wire.proxy_header import HeaderReader
 
-MAX_UNIDENTIFIED_UDP = 1024
-"""UDP addresses whose agent is being looked up. Halving it loses hellos while the engine is slow; doubling it doubles
-the memory that forged addresses can take."""
-
-MAX_LAST_DATAGRAMS = 20_000
-"""Datagrams that are read before the socket closes: a full receive buffer. Halving it loses events of a busy node;
-doubling it lets a flood delay the end."""
-
-UDP_IDLE_S = 900.0
-"""A UDP agent that is silent for this time is forgotten. Halving it disconnects agents that the reference still calls
-connected; doubling it keeps lost agents longer."""
-
 SO_MEMINFO, MEMINFO_BYTES, MEMINFO_DROPS = 55, 36, 8
 """A Linux socket option that Python does not name. It returns nine numbers; the last one counts lost datagrams."""
-
-_FRAMED_PING = encode_frame(agent_message.PING)
 
 
 def dropped_datagrams(opened: socket.socket) -> int:
@@ -247,14 +233,14 @@ class TcpPeer(asyncio.Protocol):
             if not data:
                 return
             data = self._early + data
-            if data == _FRAMED_PING:  # the admission queue must not make a busy node look dead
+            if data == FRAMED_PING:  # the admission queue must not make a busy node look dead
                 self.send_clear(agent_message.PONG)
                 return
             if not host.admission.admits(self, data):
                 self._early = data
                 self.pause()
                 return
-            self._is_in, self._early = data != FRAMED_PING, b""
+            self._is_in, self._early = True, b""
         if self.session.is_bound:
             host.intake.receive(self, data)
         else:
@@ -386,148 +372,3 @@ class TcpPeer(asyncio.Protocol):
         if self._transport is not None and self._is_paused and not self._transport.is_closing():
             self._is_paused = False
             self._transport.resume_reading()
-
-
-class UdpPeer:
-    """The datagrams of one agent's address. Reading cannot be paused, so events without room are dropped and counted."""
-
-    __slots__ = ("_host", "_table", "address", "is_udp", "name", "number", "session", "source", "transfer")
-
-    def __init__(self, host: PeerHost, table: UdpPeers, address: tuple[str, int]) -> None:
-        self._host = host
-        self._table = table
-        self.address = address
-        self.source = normalize_source(address[0])
-        self.number = host.next_number()
-        self.name = ""
-        self.is_udp = True
-        self.transfer: object | None = None
-        self.session = ChannelSession(host.udp_rules, self.source, self.number)
-
-    @property
-    def last_valid_at(self) -> float:
-        return self.session.last_valid_at
-
-    def has_room(self) -> bool:
-        return True
-
-    def send(self, message: bytes) -> bool:
-        if self.session.closed:
-            return False
-        envelope = sealed(self._host, self, message)
-        return envelope is not None and self._table.send(envelope, self.address)
-
-    def send_clear(self, data: bytes) -> None:
-        self._table.send(data, self.address)
-
-    def is_acknowledged(self) -> bool:
-        return True
-
-    def close(self) -> None:
-        self.session.closed = True
-        self._table.forget(self)
-
-    def half_close(self) -> None: ...
-
-    def pause(self) -> None: ...
-
-    def resume(self) -> None: ...
-
-
-class UdpPeers(asyncio.DatagramProtocol):
-    """All UDP agents. An address is kept only once a datagram was decrypted, because source addresses can be forged.
-
-    While an agent is looked up in the cluster, its address is in a small table of unidentified peers.
-    """
-
-    def __init__(self, host: PeerHost, opened: socket.socket) -> None:
-        self._host = host
-        self._socket = opened
-        self._dropped = 0
-        self._transport: asyncio.DatagramTransport | None = None
-        self._peers: OrderedDict[tuple[str, int], UdpPeer] = OrderedDict()
-        self._unidentified: OrderedDict[tuple[str, int], UdpPeer] = OrderedDict()
-
-    def __len__(self) -> int:
-        return len(self._peers) + len(self._unidentified)
-
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._transport = cast(asyncio.DatagramTransport, transport)
-
-    def datagram_received(self, data: bytes, address: tuple[str, int]) -> None:
-        key = address[:2]
-        if not data:
-            return
-        if data[:5] == b"#ping":
-            self.send(agent_message.PONG, key)
-            return
-        peer = self._peers.get(key) or self._unidentified.get(key) or UdpPeer(self._host, self, key)
-        host = self._host
-        now, at = host.now(), host.at()
-        effects = peer.session.take([data], now, at)
-        if effects and isinstance(
-            effects[0], Deliver
-        ):  # decrypted, so forged datagrams cannot fill the journal
-            host.intake.keep_datagram(peer, data, at)
-        host.perform(peer, effects)
-        self._keep(peer, now)
-
-    def _keep(self, peer: UdpPeer, now: float) -> None:
-        if peer.session.is_bound and not peer.session.closed:
-            self._unidentified.pop(peer.address, None)
-            self._peers[peer.address] = peer
-            if peer.last_valid_at == now:
-                self._peers.move_to_end(peer.address)
-        elif peer.session.is_waiting and not peer.session.closed:
-            self._unidentified[peer.address] = peer
-            if len(self._unidentified) > MAX_UNIDENTIFIED_UDP:
-                _, oldest = self._unidentified.popitem(last=False)
-                if oldest.session.is_bound:
-                    self._peers[oldest.address] = oldest
-                else:
-                    oldest.session.closed = True
-        else:
-            self.forget(peer)
-
-    def forget(self, peer: UdpPeer) -> None:
-        """Removes the peer. Its next datagram begins a new session."""
-        for table in (self._peers, self._unidentified):
-            if table.get(peer.address) is peer:
-                del table[peer.address]
-
-    def sweep(self, now: float) -> None:
-        """Forgets agents that were silent for `UDP_IDLE_S`, and reports datagrams that the kernel dropped."""
-        if (lost := dropped_datagrams(self._socket) - self._dropped) > 0:
-            self._dropped += lost
-            self._host.dropped["agent_datagrams"] += lost
-            text = f"{lost} datagrams of agents were lost, because they came faster than they were read. Use TCP."
-            self._host.log_line("UDP", logging.WARNING, text)
-        while self._peers:
-            peer = next(iter(self._peers.values()))
-            if now - peer.last_valid_at < UDP_IDLE_S:
-                return
-            peer.close()
-            self._host.lost(peer)
-
-    def send(self, data: bytes, address: tuple[str, int]) -> bool:
-        """Sends a datagram. False when the socket is closed."""
-        if self._transport is None or self._transport.is_closing():
-            return False
-        self._transport.sendto(data, address)
-        return True
-
-    def close(self) -> None:
-        """Stops listening, after reading the datagrams of connected agents that wait in the kernel."""
-        if self._transport is None:
-            return
-        with contextlib.suppress(OSError):
-            # A connected socket refuses all other senders, so that agents notice the end with their next datagram.
-            self._socket.connect(self._socket.getsockname())
-        for _ in range(MAX_LAST_DATAGRAMS):
-            try:
-                data, address = self._socket.recvfrom(1 << 16, socket.MSG_DONTWAIT)
-            except OSError:  # none is left
-                break
-            if address[:2] in self._peers:
-                self.datagram_received(data, address)
-        self._transport.close()

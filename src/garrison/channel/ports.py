@@ -120,6 +120,10 @@ class Statuses(Protocol):
 
     def record_shutdown(self, identity: str, session: str) -> None: ...
 
+    def record_sent_away(self, identity: str, session: str) -> None:
+        """Reports the end of a connection whose agent was asked to move. It is disconnected until it arrives."""
+        ...
+
     def record_lost(self, identity: str, session: str) -> None:
         """Reports the end of a connection. An agent that returns at once stays connected in the status."""
         ...

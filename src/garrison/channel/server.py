@@ -65,12 +65,9 @@ class AgentServer:
     async def _listen(self) -> None:
         await self._port.open(self.driver)
         protocols = ",".join(each.upper() for each in sorted(self._config.protocols))
-        log.info(
-            "Listening on port %d/%s (secure). Up to %d agents.",
-            self._config.port,
-            protocols,
-            self.max_agents(),
-        )
+        if protocols:  # only one acceptor takes datagrams
+            text = "Listening on port %d/%s (secure). Up to %d agents."
+            log.info(text, self._config.port, protocols, self.max_agents())
         self.listening.set()
 
     async def _tick(self) -> None:

@@ -55,7 +55,9 @@ class SessionDriver:
         self.rules = self._make_rules(is_udp=False)
         self.udp_rules = self._make_rules(is_udp=True)
         self.send_buffer_bytes = options.remoted_send_buffer_size
-        self.dropped = Counter({"agent_datagrams": 0, "messages_to_agents": 0, "invalid_events": 0})
+        self.dropped = Counter(
+            {"agent_datagrams": 0, "refused_datagrams": 0, "messages_to_agents": 0, "invalid_events": 0}
+        )
         is_shared = deps.claims is not None
         self._sent_counters = CounterStore(deps.counter_file, is_shared=is_shared)
         self.task_set = TaskSet("channel")
@@ -191,7 +193,7 @@ class SessionDriver:
         return []
 
     def _report(self, peer: Peer, effect: Effect) -> None:
-        """Carries out an effect that tells the node about an agent."""
+        """Carries out an effect that tells the node about an agent or a loss."""
         match effect:
             case effects_of.KeepaliveReceived():
                 self.reports.keepalive(peer, effect)
@@ -201,6 +203,8 @@ class SessionDriver:
                 self._agent_ended(peer, agent)
             case effects_of.ReleasedElsewhere():
                 self.handover.forget(peer)
+            case effects_of.DatagramsRefused(count=count):
+                self.dropped["refused_datagrams"] += count
             case effects_of.RefusedVersion(agent=agent, code=code):
                 self._deps.statuses.record_refusal(agent.id, code)
 

@@ -73,6 +73,11 @@ class HeaderReader:
         return source, rest
 
 
+def has_header(data: bytes) -> bool:
+    """True when the data begins with the whole signature of a header."""
+    return data.startswith((_V1, _V2))
+
+
 def header_end(data: bytes) -> int | None:
     """The offset of the header's end; None while it is incomplete. Raises `PeerError` for an invalid header."""
     if data.startswith(_V1[: len(data)]):

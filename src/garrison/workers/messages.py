@@ -192,6 +192,13 @@ class AgentLost(Message, frozen=True):
     session: Text
 
 
+class AgentSentAway(Message, frozen=True):
+    """The connection of an agent that was asked to move ended."""
+
+    identity: Id
+    session: Text
+
+
 class AgentLeft(Message, frozen=True):
     """The agent has no connection in this process now. `offered` counts the events sent since the start."""
 
@@ -436,7 +443,7 @@ class NoAnswer(Message, frozen=True):
 
 
 Exchange = AskChild | ChildAnswer | NoAnswer
-Report = AgentStarted | HelloRefused | AgentKeepalive | AgentStopped | AgentLost
+Report = AgentStarted | HelloRefused | AgentKeepalive | AgentStopped | AgentLost | AgentSentAway
 ToAcceptor = (
     Exchange
     | BeginAcceptor

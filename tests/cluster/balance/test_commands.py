@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import json
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from garrison.cluster.balance.commands import BalanceCommands, order_move
+from garrison.cluster.balance.commands import BalanceCommands, move, order_move
 from garrison.cluster.questions.failover import MAX_MOVED, MAX_REFUSED_S
 from garrison.ground.errors import FabricError, Refused
 from tests.support.memory_fabric import Hub
@@ -19,6 +20,9 @@ class Agents:
     def __init__(self, *here: str) -> None:
         self.here = here
         self.moved: list[tuple[str, float]] = []
+
+    async def send_request(self, identity: str, target: str, payload: bytes | None) -> bytes:
+        return b"err Cannot send request"
 
     def move(self, identity: str, refused_for_s: float) -> bool:
         self.moved.append((identity, refused_for_s))
@@ -85,3 +89,23 @@ def test_a_node_that_answers_something_else_is_told(answer: bytes) -> None:
             await order_move(hub.link("m1"), None, "w1", ["001"], 60.0)
 
     asyncio.run(play())
+
+
+@pytest.mark.parametrize(
+    ("answer", "refused_for_s"),
+    [
+        (b'ok {"client":{"server":[{"address":"lb","retry_interval":10}]}}', 15),
+        (b'ok {"client":{"server":[{"address":"m1"},{"address":"m2"}]}}', 60),
+        (b'ok {"client":{"server":[{"retry_interval":0}]}}', 60),
+        (b"ok \xff", 60),
+    ],
+)
+def test_an_agent_with_one_server_is_let_in_at_its_third_attempt(answer: bytes, refused_for_s: float) -> None:
+    refusals: list[float] = []
+
+    async def send_request(*request: object) -> bytes:
+        return answer
+
+    agents = SimpleNamespace(send_request=send_request, move=lambda identity, time_s: refusals.append(time_s))
+    asyncio.run(move(agents, ["001"], 60))  # type: ignore[arg-type]
+    assert refusals == [refused_for_s]

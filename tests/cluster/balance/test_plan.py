@@ -198,7 +198,7 @@ def test_what_keeps_agents_where_they_are() -> None:
 
 
 def test_a_batch_is_followed_to_its_end_and_judged() -> None:
-    state = BalanceState(pause_s=60)
+    state = BalanceState(has_landed=True, pause_s=60)
     at = {agent: AgentPlacement("a", f"s{agent}") for agent in "1234"}
     state = started(state, [Move(agent, "a") for agent in "1234"], at, 10.0, 0)
     assert not may_move(state, "1", 1) and may_move(state, "9", 1)

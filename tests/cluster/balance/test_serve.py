@@ -4,7 +4,6 @@ not help."""
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import Callable, Collection, Coroutine, Sequence
 from types import SimpleNamespace
 from typing import Any
@@ -14,6 +13,7 @@ import pytest
 from garrison.cluster.balance.serve import Balancer, BalancerDependencies
 from garrison.cluster.balance.state import (
     EVALUATED_AFTER_S,
+    PASSED_ON_FOR_S,
     REFUSED_FOR_S,
     STEADY_AFTER_ELECTION_S,
     STEADY_AFTER_TROUBLE_S,
@@ -38,6 +38,7 @@ class World:
         self.nodes = list(agents)
         self.addresses = {node: f"10.0.0.{place + 1}" for place, node in enumerate(agents)}
         self.orders: list[tuple[str, list[str], float]] = []
+        self.passed_on: list[tuple[str, list[str]]] = []
         self.target: Callable[[str, str], str | None] = self.lightest
         self.fault: Exception | None = None
         self.versions = "Wazuh v4.14.7"
@@ -87,6 +88,9 @@ class World:
     async def order(self, node: str, ids: Sequence[str], refused_for_s: float) -> Collection[str]:
         if self.fault is not None:
             raise self.fault
+        if refused_for_s == PASSED_ON_FOR_S:
+            self.passed_on.append((node, list(ids)))
+            return []
         self.orders.append((node, list(ids), refused_for_s))
         for agent in ids:
             if (target := self.target(agent, node)) is not None:
@@ -123,9 +127,9 @@ def test_asked_for_it_goes_on_until_the_nodes_are_balanced() -> None:
         found = world.balancer.preview(world.balancer.configured())
         assert not found.balanced and [row.gives for row in found.nodes] == [20, 0, 0]
         world.start()
-        await world.live(3 * (EVALUATED_AFTER_S + 6) + 3)
+        await world.live(4 * (EVALUATED_AFTER_S + 6) + 3)
         assert world.outcome == "balanced" and set(world.counts().values()) <= {19, 20, 21, 22}
-        assert [len(ids) for _, ids, _ in world.orders] == [20, 19]
+        assert [len(ids) for _, ids, _ in world.orders] == [1, 20, 18]
         assert {(node, pause) for node, _, pause in world.orders} == {("a", REFUSED_FOR_S)}
         progress = world.balancer.progress()
         assert progress.moved == 39 and progress.under_way == 0
@@ -140,7 +144,7 @@ def test_configured_it_looks_by_itself_and_rests_when_all_is_well() -> None:
         await world.live(58)
         assert world.orders == []
         await world.live(120)
-        assert [len(ids) for _, ids, _ in world.orders] == [10, 5]
+        assert [len(ids) for _, ids, _ in world.orders] == [1, 10, 4]
         orders = list(world.orders)
         await world.live(600)
         assert world.orders == orders
@@ -191,26 +195,47 @@ def test_a_node_that_is_gone_for_long_counts_as_removed() -> None:
     play(scene())
 
 
-def test_agents_without_another_address_come_back_and_are_left_alone(
-    caplog: pytest.LogCaptureFixture,
-) -> None:
-    caplog.set_level(logging.INFO)
-
+def test_behind_a_hash_one_agent_is_moved_and_the_reason_is_named() -> None:
     async def scene() -> None:
         world = World({"a": 30, "b": 0})
         await world.steady()
         world.target = lambda agent, node: node
         world.start()
         await world.live(60)
-        assert "of the last 15 0 went to another node, 15 could not" in world.outcome
-        assert [len(ids) for _, ids, _ in world.orders] == [15, 15], "tried again with others, and no more"
-        assert world.balancer.progress().pinned == 30
-        world.place("new", "a", "new")
+        assert "agent a00 came back to a. A balancer that chooses by a hash" in world.outcome
+        assert world.orders == [("a", ["a00"], REFUSED_FOR_S)]
         world.target = world.lightest
         world.start()
         await world.live(60)
-        assert world.orders[2:] == [("a", ["new"], REFUSED_FOR_S)], "the others are left alone"
-        assert world.outcome == "the agents that are left cannot be moved now"
+        assert world.outcome == "balanced"
+        assert not any("a00" in ids for _, ids, _ in world.orders[1:]), (
+            "the agent that came back is left alone"
+        )
+
+    play(scene())
+
+
+def test_a_batch_that_comes_back_is_followed_by_one_agent_only() -> None:
+    async def scene() -> None:
+        world = World({"a": 30, "b": 0})
+        await world.steady()
+        world.target = lambda agent, node: "b" if agent == "a00" else node
+        world.start()
+        await world.live(90)
+        assert [len(ids) for _, ids, _ in world.orders] == [1, 14, 1]
+        assert world.outcome.startswith("no more agents are moved") and world.balancer.progress().pinned == 15
+
+    play(scene())
+
+
+def test_nodes_that_give_agents_away_pass_on_those_of_each_other() -> None:
+    async def scene() -> None:
+        world = World({"a": 6, "b": 6, "c": 0})
+        await world.steady()
+        world.start()
+        await world.live(60)
+        moved = {node: ids for node, ids, _ in world.orders[1:]}
+        assert world.passed_on == [("a", moved["b"]), ("b", moved["a"])]
 
     play(scene())
 
@@ -223,7 +248,8 @@ def test_what_does_not_help_is_tried_more_and_more_seldom() -> None:
         world.target = lambda agent, node: None
         await world.live(4000)
         assert 2 <= len(world.orders) <= 10
-        assert len({agent for _, ids, _ in world.orders for agent in ids}) == 5 * len(world.orders)
+        asked = [agent for _, ids, _ in world.orders for agent in ids]
+        assert len(set(asked)) == len(asked) and all(len(ids) == 1 for _, ids, _ in world.orders[1:])
 
     play(scene())
 
@@ -273,7 +299,7 @@ def test_agents_that_know_the_order_go_first_and_of_them_who_came_last() -> None
         world.status["5"] = AgentStatus(id="5", state="pending", node="a", session="s", since=100)
         await world.steady()
         world.start()
-        await world.live(2)
-        assert world.orders == [("a", ["3", "2"], REFUSED_FOR_S)]
+        await world.live(20)
+        assert [ids for _, ids, _ in world.orders] == [["3"], ["2"]]
 
     play(scene())

@@ -134,6 +134,13 @@ class InvalidEvent(ChannelLogLine):
 
 
 @dataclass(frozen=True, slots=True)
+class DatagramsRefused:
+    """Count datagrams that the session has dropped."""
+
+    count: int
+
+
+@dataclass(frozen=True, slots=True)
 class MoreWaiting:
     """Complete messages are left. Stop reading, let other peers have their turn, then call `go_on`."""
 
@@ -158,6 +165,7 @@ Effect = (
     | Answered
     | Deliver
     | ChannelLogLine
+    | DatagramsRefused
     | MoreWaiting
     | Close
 )

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 
+from garrison.wire.proxy_header import has_header
+
 _SYSLOG = re.compile(rb"(?:\d{1,7} )?<\d{1,3}>")
 _HTTP = re.compile(rb"(?:GET|POST|HEAD|PUT|OPTIONS|CONNECT) ")
 _TLS = re.compile(rb"\x16\x03[\x00-\x04]")
@@ -15,6 +17,11 @@ def hint(data: bytes) -> str:
         return (
             "It is a syslog message: this port is for agents. Send it to the port of a <remote> with "
             "<connection>syslog</connection>, 514 by default."
+        )
+    if has_header(data):
+        return (
+            "It is a PROXY protocol header of a balancer: set <proxy_protocol>yes</proxy_protocol> in <remote> and "
+            "put the balancer's address into <proxy_trusted>, or switch the header off in the balancer."
         )
     if _TLS.match(data):
         return "It is TLS: this port is for agents that have a key. Enrollment is on port 1515 by default."

@@ -30,6 +30,7 @@ from garrison.channel.protocol.effects import (
     ChallengeAgent,
     ChannelLogLine,
     Close,
+    DatagramsRefused,
     Effect,
     FindAgent,
     MoreWaiting,
@@ -186,7 +187,7 @@ class ChannelSession:
         queued = self._queued_bytes + sum(map(len, envelopes)) + 64 * len(envelopes)
         if queued > (MAX_WAITING_BYTES if self.agent is not None else MAX_UNKNOWN_BYTES):
             if self._rules.is_udp:
-                return []
+                return [DatagramsRefused(len(envelopes))]
             text = f"Peer {self._source} sends too much data before it is admitted."
             return self._end(ChannelLogLine(logging.WARNING, text))
         self._queued_bytes = queued
@@ -297,13 +298,45 @@ class ChannelSession:
         """The other answer to `Bind`: tells the agent the reason, so that it connects to another node."""
         assert self._waiting is _Waiting.BOUND and self.agent is not None
         self._waiting, self._held = _Waiting.NOTHING, None
-        self._backlog, self._first, self._queued_bytes = [], 0, 0
         text = f"Agent '{self.agent.name}' ({self.agent.id}) is sent to another node: {why}."
-        return [SendMessage(control.encode_err(why)), *self._end(ChannelLogLine(logging.INFO, text))]
+        return [SendMessage(control.encode_err(why)), *self._refuse(ChannelLogLine(logging.INFO, text))]
+
+    def _refuse(self, line: ChannelLogLine) -> list[Effect]:
+        """Ends as `_end` does, and drops the messages that wait."""
+        count = self._drop_backlog()
+        return (
+            [*self._end(line), DatagramsRefused(count)] if count and self._rules.is_udp else self._end(line)
+        )
+
+    def _drop_backlog(self) -> int:
+        count = len(self._backlog) - self._first
+        self._backlog, self._first, self._queued_bytes = [], 0, 0
+        return count
+
+    def abandon(self) -> int:
+        """Closes the session, and returns the number of messages that it has not processed."""
+        count = 0 if self.closed else self._drop_backlog() + (self._held is not None)
+        self.closed = True
+        return count
+
+    def is_hello(self, envelope: bytes) -> bool:
+        """True when the envelope is a hello of this session's agent. The session does not change."""
+        if self._key is None:
+            return False
+        try:
+            kind = agent_message.classify(envelope)
+            if isinstance(kind, ClearPing):
+                return False
+            message = agent_message.open_envelope(kind.rest, self._key).message
+        except OpenFailure:
+            return False
+        return message.startswith(control.PREFIX) and isinstance(
+            control.decode_from_agent(message), control.Startup
+        )
 
     def _refuse_second(self, agent: Agent, holder: str) -> list[Effect]:
         """Refuses a second connection of the agent."""
-        effects = self._end(refusals.key_in_use(agent, self._source, holder))
+        effects = self._refuse(refusals.key_in_use(agent, self._source, holder))
         if self._rules.is_udp and self.is_bound:
             effects.append(ReleasedElsewhere(agent))
         self.is_bound = self.is_greeted = False
@@ -384,10 +417,11 @@ class ChannelSession:
         return effects
 
     def _end(self, *lines: ChannelLogLine, is_undecrypted: bool = False) -> list[Effect]:
-        """Delivers the events so far, logs the reason, and closes the connection. A UDP session goes on."""
+        """Delivers the events so far, logs the reason, and closes the connection. A UDP session only drops
+        the present datagram."""
         effects = [*self.messages.take_events(), *lines]
         if self._rules.is_udp:
-            return effects
+            return [*effects, DatagramsRefused(1)]
         if is_undecrypted:
             line = f"Decrypt the message fail, socket {self._number}"
             effects.append(ChannelLogLine(logging.WARNING, line))

@@ -11,13 +11,17 @@ from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.confirmation import add_yes_option, confirm
 from garrison.cluster.control.client import NotRunning, print_json
 from garrison.cluster.questions.failover import DrainNode, DrainProgress, ShowDrain, UndrainNode
+from garrison.cluster.status.lost_agents import StrandedAgents
 from garrison.ground.errors import Refused
+from garrison.ground.log import printable
 
 POLL_INTERVAL_S = 0.5
 """Half asks the node twice as often for the same counts; twice shows progress and the end later."""
 WAIT_S = 900.0
 """Default time to watch the drain, which goes on afterwards. Half ends the command before a large node is empty; twice
 keeps a script longer at a node that cannot empty."""
+ARRIVALS_WITHIN_S = 5.0
+"""Time that the command waits for the last agents to arrive once the node is empty. It names those that take longer."""
 MAX_WAIT_S = 86400.0
 """Half refuses a watch over a whole day; twice accepts more typing errors as a time."""
 
@@ -112,7 +116,9 @@ def _follow(
                 f"{progress.under_way} on the way"
             )
             if progress.state == "drained":
-                return progress
+                if not progress.under_way:
+                    return progress
+                until = min(until, time.monotonic() + ARRIVALS_WITHIN_S)
         if time.monotonic() >= until:
             break
         time.sleep(min(POLL_INTERVAL_S, max(0.0, until - time.monotonic())))
@@ -124,15 +130,17 @@ def _follow(
 
 def _print_result(progress: DrainProgress) -> None:
     node = progress.node
-    if count := progress.strayed_count:
-        named = ", ".join(progress.strayed)
-        more = " and more" if count > len(progress.strayed) else ""
+    stranded = progress.stranded
+    if not stranded.count:  # a node of 0.3.0 names only the agents that it has given up
+        stranded = StrandedAgents(count=progress.strayed_count, named=progress.strayed)
+    if stranded.count:
         print(
-            f"{count} agents left this node but did not connect to another: {named}{more}. They keep their log lines; "
-            "check the server list in their configuration"
+            f"{stranded.count} agents left {node} and have not reached another node: {printable(stranded.text, 4000)}. "
+            "They count as disconnected and keep their log lines. An agent with several servers can need a minute; "
+            "garrison cluster status names those that stay away"
         )
-    if under_way := progress.under_way:
-        print(f"{under_way} agents are on the way to another node")
+    elif progress.under_way:
+        print(f"{progress.under_way} agents are on the way to another node")
     if progress.is_master:
         print(f"{node} is the master: run garrison cluster step-down before you stop it")
     print(f"{node} may be stopped without losing an event. Afterwards: garrison cluster undrain {node}")

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection, Sequence
+from typing import Annotated
 
+import msgspec
+from msgspec import Meta, Struct
 from msgspec.structs import replace
 
 from garrison.cluster.balance.serve import Balancer
@@ -21,6 +25,23 @@ from garrison.cluster.questions.failover import (
 from garrison.fabric.dispatcher import ask_over, handler
 from garrison.fabric.link import ClusterLink
 from garrison.ground.errors import Refused
+
+SERVERS_WITHIN_S = 1.5
+"""Time for an agent to tell its servers before a move. Without an answer, it counts as an agent with several."""
+
+
+class _AgentServer(Struct, frozen=True):
+    retry_interval: Annotated[int, Meta(ge=1, le=1 << 31)] = 10
+
+
+class _AgentClient(Struct, frozen=True):
+    server: tuple[_AgentServer, ...]
+
+
+class _AgentConfig(Struct, frozen=True):
+    """The part of an agent's answer to `getconfig client` that a move needs. Source: spec/agent-channel.md 7.1."""
+
+    client: _AgentClient
 
 
 class BalanceCommands:
@@ -50,12 +71,32 @@ class BalanceCommands:
     @handler
     async def _move(self, asked: MoveOwnAgents) -> MovedAgents:
         ids = [agent_id(each) for each in asked.ids]
-        return MovedAgents(move(self._deps.agents, ids, asked.refused_for_s))
+        return MovedAgents(await move(self._deps.agents, ids, asked.refused_for_s))
 
 
-def move(agents: ConnectedAgents | None, ids: Sequence[str], refused_for_s: float) -> list[str]:
-    """Ask the connected ones of these agents to leave; return their ids."""
-    return [each for each in ids if agents is not None and agents.move(each, refused_for_s)]
+async def move(agents: ConnectedAgents | None, ids: Sequence[str], refused_for_s: float) -> list[str]:
+    """Ask the connected ones of these agents to leave, and refuse all of them for a while; return the ids of those."""
+    if agents is None:
+        return []
+    times = await asyncio.gather(*(_refusal_s(agents, identity, refused_for_s) for identity in ids))
+    return [identity for identity, time_s in zip(ids, times, strict=True) if agents.move(identity, time_s)]
+
+
+async def _refusal_s(agents: ConnectedAgents, identity: str, max_s: float) -> float:
+    """Return how long to refuse the agent: `max_s`, unless it tells that it has one server.
+
+    That server is a balancer or this node. An agent that came back twice will keep coming back, so it is let in at its
+    third attempt.
+    """
+    if not max_s:
+        return 0.0
+    try:
+        async with asyncio.timeout(SERVERS_WITHIN_S):
+            answer = await agents.send_request(identity, "agent", b"getconfig client")
+        servers = msgspec.json.decode(answer.removeprefix(b"ok "), type=_AgentConfig).client.server
+    except (TimeoutError, msgspec.MsgspecError, RecursionError, UnicodeDecodeError):
+        return max_s
+    return min(max_s, 1.5 * servers[0].retry_interval) if len(servers) == 1 else max_s
 
 
 async def order_move(
@@ -63,6 +104,6 @@ async def order_move(
 ) -> Collection[str]:
     """Ask agents of any node to leave; return those that were connected. `agents` is this node's own server."""
     if node == link.node_name:
-        return move(agents, ids, refused_for_s)
+        return await move(agents, ids, refused_for_s)
     answer = await ask_over(link, node, MoveOwnAgents(ids, round(refused_for_s)))
     return [each for each in answer.moved if each in ids]

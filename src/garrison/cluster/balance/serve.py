@@ -9,7 +9,13 @@ from dataclasses import dataclass, replace
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.balance import state as batches
 from garrison.cluster.balance.plan import BalancePlan, BalanceSettings, Move, loads, plan, spread, unevenness
-from garrison.cluster.balance.state import REFUSED_FOR_S, AgentPlacement, BalanceState, Health
+from garrison.cluster.balance.state import (
+    PASSED_ON_FOR_S,
+    REFUSED_FOR_S,
+    AgentPlacement,
+    BalanceState,
+    Health,
+)
 from garrison.cluster.drain.store import DrainMarks
 from garrison.cluster.questions.failover import PlannedShare, RebalancePreview, RebalanceProgress
 from garrison.config.model import BalanceConfig
@@ -107,7 +113,9 @@ class Balancer:
     def start(self, settings: BalanceSettings) -> None:
         """Balance batch after batch, until the nodes are within the tolerance or until moves do not help."""
         if self._requested is None and self._state.batch is None:
-            self._state = replace(self._state, moved=0, unhelpful=0, next_at=self._clock.monotonic())
+            self._state = replace(
+                self._state, moved=0, unhelpful=0, has_landed=False, next_at=self._clock.monotonic()
+            )
         self._requested, self._outcome = settings, ""
 
     # -- the steps of a check -------------------------------------------------------------------------------------
@@ -121,12 +129,14 @@ class Balancer:
             return
         batch = self._state.batch
         assert batch is not None
-        found = loads(self._nodes())
+        found, was_first = loads(self._nodes()), not self._state.has_landed
         self._state = batches.evaluated(self._state, unevenness(found), float(self._config.interval_s), now)
         summary = f"{batch.landed} went to another node, {batch.returned} could not"
         log.info(
             "Balancing: of %d agents %s; the nodes lie %.0f agents apart", batch.size, summary, spread(found)
         )
+        if was_first and batch.returned:
+            self._finish(f"no more agents are moved: {batch.last_failure}")
         if self._requested is None or not self._state.unhelpful:
             return
         if not batch.size:
@@ -147,10 +157,12 @@ class Balancer:
         elif not made.moves:
             self._pause(now, "the agents that are left cannot be moved now")
         else:
-            await self._order_batch(made, now)
+            await self._order_batch(
+                made if self._state.has_landed else replace(made, moves=made.moves[:1]), now
+            )
 
     def _pause(self, now: float, outcome: str) -> None:
-        self._state = replace(self._state, next_at=now + self._state.pause_s)
+        self._state = replace(self._state, has_landed=False, next_at=now + self._state.pause_s)
         self._finish(outcome)
 
     def _finish(self, outcome: str) -> None:
@@ -164,17 +176,23 @@ class Balancer:
         places = {
             move.agent: place for move in made.moves if (place := self._place_of(move.agent)) is not None
         }
+        givers = sorted({move.node for move in made.moves})
+        for node in givers:  # before any agent is on its way
+            await self._order(node, [move.agent for move in made.moves if move.node != node], PASSED_ON_FOR_S)
         moved: list[Move] = []
-        for node in sorted({move.node for move in made.moves}):
+        for node in givers:
             agents = [move.agent for move in made.moves if move.node == node]
-            try:
-                gone = await self._deps.order(node, agents, REFUSED_FOR_S)
-            except (FabricError, Refused) as error:
-                log.warning("Balancing: %s did not move agents: %s", node, error)
-                continue
+            gone = await self._order(node, agents, REFUSED_FOR_S)
             moved += [Move(agent, node) for agent in agents if agent in gone]
         self._last_outcome = ""
         self._state = batches.started(self._state, moved, places, unevenness(made.loads), now)
+
+    async def _order(self, node: str, agents: Sequence[str], refused_for_s: float) -> Collection[str]:
+        try:
+            return await self._deps.order(node, agents, refused_for_s) if agents else ()
+        except (FabricError, Refused) as error:
+            log.warning("Balancing: %s did not move agents: %s", node, error)
+            return ()
 
     # -- the cluster ----------------------------------------------------------------------------------------------
 

@@ -2,6 +2,7 @@
 
     idle ──a plan with moves──▶ batch under way ──all arrived, or too late──▶ evaluated ──▶ idle
 
+The first batch has one agent, because a balancer that chooses by a hash sends every agent back.
 A moved agent is not moved again for COOLDOWN_S. An agent that returns to its former node has no other address that
 accepts it, so it stays there for PINNED_S. A batch without an improvement doubles the pause before the next one.
 """
@@ -16,6 +17,10 @@ from garrison.cluster.balance.plan import Move
 REFUSED_FOR_S = 60.0
 """Time that the former node refuses a moved agent. A stock agent tries 5 times in 40 s before it uses its next address.
 Halved, the agent returns to the same node; doubled, an agent without another address is away for longer."""
+
+PASSED_ON_FOR_S = 15.0
+"""Time that the other nodes which give agents away refuse a moved agent, so that a balancer that takes the nodes in turn
+passes it on. It covers two attempts of an agent."""
 
 MOVED_WITHIN_S = 150.0
 """Time in which a moved agent must arrive at another node. Halved, slow agents are pinned by mistake; doubled, each
@@ -117,6 +122,8 @@ class MoveBatch:
     seen_at: float
     landed: int = 0
     returned: int = 0
+    last_failure: str = ""
+    """What happened to the last agent that did not reach another node."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -131,6 +138,8 @@ class BalanceState:
     moved: int = 0
     unhelpful: int = 0
     """Number of successive batches without an improvement."""
+    has_landed: bool = False
+    """True once an agent has reached another node. Until then, a batch has one agent."""
 
 
 def started(
@@ -153,14 +162,22 @@ def tracked(state: BalanceState, places: Mapping[str, AgentPlacement], now: floa
     batch = state.batch
     if batch is None:
         return state
-    left, landed, returned = {}, 0, []
+    left, landed, returned, failure = {}, 0, [], batch.last_failure
     is_late = now - batch.began_at >= MOVED_WITHIN_S
     for agent, was in batch.left.items():
         place = places.get(agent)
         if place is not None and place.node != was.node:
             landed += 1
-        elif (place is not None and place.session != was.session) or is_late:
+        elif place is not None and place.session != was.session:
             returned.append(agent)
+            failure = (
+                f"agent {agent} came back to {was.node}. A balancer that chooses by a hash of the address sends every "
+                "agent back: let it take the nodes in turn. Without such a balancer, only this agent knows no other "
+                "node: run this again"
+            )
+        elif is_late:
+            returned.append(agent)
+            failure = f"agent {agent} left {was.node} and reached no other node: see its log"
         else:
             left[agent] = was
     if not landed and not returned:
@@ -172,6 +189,7 @@ def tracked(state: BalanceState, places: Mapping[str, AgentPlacement], now: floa
         left=left,
         landed=batch.landed + landed,
         returned=batch.returned + len(returned),
+        last_failure=failure,
         seen_at=now,
     )
     return replace(state, batch=after, pinned=_bounded(pinned), moved=state.moved + landed)
@@ -186,11 +204,19 @@ def is_over(state: BalanceState, now: float) -> bool:
 def evaluated(state: BalanceState, uneven: float, interval_s: float, now: float) -> BalanceState:
     """Return the state after the batch, with a longer pause when it did not help."""
     assert state.batch is not None
-    if state.batch.landed > 0 and uneven < state.batch.uneven - 0.5:
-        return replace(state, batch=None, unhelpful=0, pause_s=interval_s, next_at=now + BETWEEN_BATCHES_S)
+    if state.batch.landed > 0 and (not state.has_landed or uneven < state.batch.uneven - 0.5):
+        next_at = now + BETWEEN_BATCHES_S
+        return replace(state, batch=None, unhelpful=0, has_landed=True, pause_s=interval_s, next_at=next_at)
     pause_s = min(max(state.pause_s, interval_s) * 2, MAX_PAUSE_S)
     unhelpful = state.unhelpful + 1
-    return replace(state, batch=None, unhelpful=unhelpful, pause_s=pause_s, next_at=now + pause_s)
+    return replace(
+        state,
+        batch=None,
+        unhelpful=unhelpful,
+        has_landed=state.batch.landed > 0,
+        pause_s=pause_s,
+        next_at=now + pause_s,
+    )
 
 
 def may_move(state: BalanceState, agent: str, now: float) -> bool:

@@ -22,6 +22,7 @@ from garrison.cluster.questions.failover import (
     UndrainNode,
     UndrainOutcome,
 )
+from garrison.cluster.status.lost_agents import stranded_by
 from garrison.fabric.dispatcher import handler
 from garrison.fabric.identity.node_info import NodeInfo
 from garrison.fabric.link import NodeAway
@@ -105,5 +106,10 @@ class DrainCommands:
 
     @handler
     async def _own_progress(self, asked: ShowOwnDrain) -> DrainProgress:
-        name = self._deps.link.node_name
-        return replace(self._draining.progress(), node=name, is_master=self._deps.lease.holder() == name)
+        deps, progress = self._deps, self._draining.progress()
+        name = deps.link.node_name
+        if progress.state == "drained":
+            progress = replace(
+                progress, stranded=stranded_by(name, deps.status_table.all(), deps.registry.agent)
+            )
+        return replace(progress, node=name, is_master=deps.lease.holder() == name)

@@ -9,6 +9,7 @@ from typing import Protocol
 from garrison.cluster.drain.plan import DrainState, DrainView, next_batch
 from garrison.cluster.drain.store import DrainMarks
 from garrison.cluster.questions.failover import DrainPhase, DrainProgress
+from garrison.cluster.status.lost_agents import MAX_NAMED
 from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.clock import Clock
 from garrison.ground.tasks import Stop, every
@@ -17,9 +18,6 @@ log = logging.getLogger(__name__)
 
 CHECK_EVERY_S = 0.5
 """Halved, the checks cost twice as much; doubled, a drain takes longer."""
-
-MAX_NAMED = 20
-"""Missing agents that are named in the progress. Halved, fewer can be looked up; doubled, the answer is longer."""
 
 
 class DrainableServer(Protocol):

@@ -9,6 +9,7 @@ from msgspec import Meta, Struct, field
 
 from garrison.cluster.journal.changes import JournalEntry
 from garrison.cluster.questions.agents import AgentId
+from garrison.cluster.status.lost_agents import StrandedAgents
 from garrison.fabric.lease_store import LEASE_S
 from garrison.fabric.terms import MasterTerm
 from garrison.ground.questions import ANSWER_WITHIN_S, Name, Question, Via, row
@@ -93,7 +94,11 @@ DrainPhase = Literal["open", "draining", "drained"]
 
 
 class DrainProgress(Struct, kw_only=True, frozen=True):
-    """The progress of a drain. `strayed` has some of the agents that left and were not seen on another node."""
+    """The progress of a drain.
+
+    `strayed` has some of the agents that were not seen on another node for two minutes. `stranded` has all agents without
+    a node, also those under way, once the node is drained.
+    """
 
     node: Name = ""
     state: DrainPhase
@@ -102,6 +107,7 @@ class DrainProgress(Struct, kw_only=True, frozen=True):
     under_way: int
     strayed: tuple[Annotated[str, Meta(pattern=r"\A[0-9]{1,8}\Z")], ...]
     strayed_count: int
+    stranded: StrandedAgents = StrandedAgents()
     is_master: bool = False
 
 

@@ -22,7 +22,7 @@ from garrison.cluster.questions.status import (
 )
 from garrison.cluster.status import health
 from garrison.cluster.status.health import ClusterView, MemberView, NodeView
-from garrison.cluster.status.lost_agents import losses_of
+from garrison.cluster.status.lost_agents import losses_of, stranded_by
 from garrison.cluster.status.report import NodeReport, shortened
 from garrison.fabric.client import EngineLink
 from garrison.fabric.dispatcher import handler
@@ -64,6 +64,7 @@ class StatusCommands:
         holder, statuses, absent = deps.lease.holder(), deps.status_table.all(), deps.known_nodes.absent()
         at = self._clock.now().timestamp()
         is_cluster = deps.config.cluster.present and not deps.config.cluster.disabled
+        stranded = [stranded_by(node, statuses, deps.registry.agent) for node in deps.drains.all()]
         view = ClusterView(
             asked=deps.link.node_name,
             cluster=deps.config.cluster.name if is_cluster else "",
@@ -79,6 +80,7 @@ class StatusCommands:
                 {each.name: each.left_at for each in absent},
                 at,
             ),
+            stranded=tuple(agents for agents in stranded if agents.count),
             refusal=deps.link.refusal,
         )
         return status_answer(view, statuses, deps.registry.count(), at)

@@ -12,7 +12,13 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 
 from garrison.cluster.roles import quorum
-from garrison.cluster.status.lost_agents import CRITICAL_SHARE, MIN_FALL, WARNING_SHARE, AgentLosses
+from garrison.cluster.status.lost_agents import (
+    CRITICAL_SHARE,
+    MIN_FALL,
+    WARNING_SHARE,
+    AgentLosses,
+    StrandedAgents,
+)
 from garrison.cluster.status.report import NodeReport
 
 LOW_DISK_SHARE = 0.10
@@ -89,6 +95,7 @@ class ClusterView:
     nodes: tuple[NodeView, ...]
     members: tuple[MemberView, ...]
     losses: AgentLosses = field(default_factory=AgentLosses)
+    stranded: tuple[StrandedAgents, ...] = ()
     refusal: str = ""
     """Why the cluster refuses the asked node; empty when it does not."""
 
@@ -103,6 +110,7 @@ def problems(view: ClusterView) -> list[Problem]:
     for node in view.nodes:
         if node.report is not None or node.address not in down_addresses:
             found += _node_problems(node, view)
+    found += map(_stranded_problem, view.stranded)
     found += _difference_problems(view.nodes)
     found += _enrollment_problems(view.nodes)
     found.sort(key=lambda problem: (-problem.severity, problem.node, problem.what))
@@ -135,6 +143,13 @@ def _agent_problems(losses: AgentLosses) -> Iterator[Problem]:
         what += f"; most were connected to {losses.fallen_from}"
     do = "see whether the agents and all nodes run, and look at the network between them"
     yield (_critical if losses.share >= CRITICAL_SHARE else _warning)("", what, do)
+
+
+def _stranded_problem(agents: StrandedAgents) -> Problem:
+    what = f"its drain left these agents without a node: {agents.text}"
+    return _warning(
+        agents.node, what, f"give them another server, or run garrison cluster undrain {agents.node}"
+    )
 
 
 def _cluster_problems(view: ClusterView) -> Iterator[Problem]:

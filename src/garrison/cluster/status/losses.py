@@ -9,6 +9,7 @@ SHOWN_FOR_S = 600.0
 
 KINDS = {
     "agent_datagrams": "datagrams of agents came faster than they were read: let these agents use TCP",
+    "refused_datagrams": "datagrams on the agents' port were refused: see logs/ossec.log",
     "agent_events_over_udp": "events over UDP found no room or no budget: let these agents use TCP",
     "messages_to_agents": "messages to agents were dropped, because the agents do not read: see logs/ossec.log",
     "syslog_datagrams": "syslog datagrams came faster than they were analyzed: use TCP, or add a node",

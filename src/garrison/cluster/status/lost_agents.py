@@ -7,9 +7,10 @@ message of the agent is known at once, so the console and the status show it ear
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 
+from garrison.registry.model import Agent
 from garrison.registry.statuses.model import NO_KEEPALIVE, SHUTDOWN_RECEIVED, AgentStatus
 
 FALL_WITHIN_S = 300.0
@@ -22,6 +23,9 @@ doubled, agents that were retired cause a warning for longer."""
 
 MIN_FALL = 3
 """Agents that make a warning. Halved, one restarted host is enough; doubled, small sites get no warning."""
+
+MAX_NAMED = 20
+"""Agents without a node that a drain and the status name. The others are counted."""
 
 WARNING_SHARE, CRITICAL_SHARE = 0.1, 0.5
 
@@ -45,6 +49,34 @@ class AgentLosses:
     def share(self) -> float:
         """The share of all agents in this loss."""
         return self.fallen / max(1, self.connected + max(self.lost, self.fallen))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StrandedAgents:
+    """The agents that left a drained node and reached no other. `named` has the first ones as `003 (web01)`."""
+
+    node: str = ""
+    count: int = 0
+    named: tuple[str, ...] = ()
+
+    @property
+    def text(self) -> str:
+        """The named agents, and the number of the others."""
+        more = self.count - len(self.named)
+        return ", ".join(self.named) + (f" (+{more})" if more > 0 else "")
+
+
+def stranded_by(
+    node: str, statuses: Iterable[AgentStatus], agent_of: Callable[[str], Agent | None]
+) -> StrandedAgents:
+    """Return the agents that are disconnected since this drained node sent them away."""
+    agents = [
+        agent
+        for status in statuses
+        if status.node == node and status.is_sent_away and (agent := agent_of(status.id)) is not None
+    ]
+    named = sorted(f"{agent.id} ({agent.name})" for agent in agents)[:MAX_NAMED]
+    return StrandedAgents(node=node, count=len(agents), named=tuple(named))
 
 
 def lost_since(status: AgentStatus, live: Collection[str], left: Mapping[str, float], at: float) -> float:

@@ -82,7 +82,9 @@ class StatusMarks:
     async def _mark(self, bucket: Bucket, silent: AgentStatus, still: Callable[[], bool], code: int) -> bool:
         table, identity = self._table, silent.id
         before, revision = table.get(identity), table.revisions.get(identity, 0)
-        if before is None or not statuses.is_same_session(before, silent) or not before.is_live:
+        if before is None or not statuses.is_same_session(before, silent):
+            return False
+        if not (before.is_live or before.is_sent_away):
             return False
         after = statuses.disconnected(before, code, self._clock.now().timestamp())
         if not revision or identity in table.unwritten or not still():

@@ -81,6 +81,11 @@ class AgentStatus(Struct, frozen=True, kw_only=True, gc=False):
         """True while a node holds a session of the agent."""
         return self.state in ("pending", "active")
 
+    @property
+    def is_sent_away(self) -> bool:
+        """True for an agent whose session `node` has ended on purpose, and that has reached no node since."""
+        return self.state == "disconnected" and self.status_code == RESET_BY_MANAGER
+
 
 _KEEPALIVE_FIELDS = tuple(
     field.name

@@ -93,8 +93,16 @@ class AgentStatusTable:
         return self.silence.of(identity, self._clock.monotonic())
 
     def overdue(self, threshold_s: float) -> list[tuple[AgentStatus, float]]:
-        """The live agents that were silent for longer than the threshold, each with its seconds of silence."""
-        silent = ((each, self.silence_of(each.id)) for each in self._statuses.values() if each.is_live)
+        """The agents that were silent for longer than the threshold, each with its seconds of silence.
+
+        They are live, or were sent away: these count as disconnected already, but have not raised an alert.
+        """
+        at = self._now().at
+        silent = (
+            (status, self.silence_of(status.id) if status.is_live else at - status.disconnected_at)
+            for status in self._statuses.values()
+            if status.is_live or status.is_sent_away
+        )
         return [(status, silent_s) for status, silent_s in silent if silent_s > threshold_s]
 
     def with_last_keepalive(self, status: AgentStatus) -> AgentStatus:
@@ -159,6 +167,12 @@ class AgentStatusTable:
         before = self.get(identity)
         if before is not None and before.session == session:
             self._report(statuses.disconnected(before, statuses.SHUTDOWN_RECEIVED, self._now().at))
+
+    def record_sent_away(self, identity: str, session: str) -> None:
+        """An agent left this node because it was asked to. It is disconnected until another node reports it."""
+        before = self.get(identity)
+        if before is not None and before.is_live and before.session == session:
+            self._report(statuses.disconnected(before, statuses.RESET_BY_MANAGER, self._now().at))
 
     def record_lost(self, identity: str, session: str) -> None:
         """The connection of an agent ended. The other nodes hear of it unless the agent soon comes back."""

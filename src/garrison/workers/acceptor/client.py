@@ -83,12 +83,15 @@ class AcceptorPool:
             acceptor.child = self._make_child(acceptor)
 
     def _make_child(self, acceptor: AcceptorHandle) -> Child:
+        # Only the first acceptor takes datagrams, because the kernel would spread those of one agent by their ports.
+        without_udp = replace(self._remote, protocols=self._remote.protocols - {"udp"})
+
         def begin() -> BeginAcceptor:
             return BeginAcceptor(
                 number=acceptor.number,
                 name=acceptor.name,
                 home=str(self._home.root),
-                remote=self._remote,
+                remote=self._remote if acceptor.number == 0 else without_udp,
                 options=self._acceptor_options,
                 shut=tuple(reason for reason, is_over in self._shut.items() if not is_over),
                 handed_over=tuple(reason for reason, is_over in self._shut.items() if is_over),
@@ -183,6 +186,8 @@ class AcceptorPool:
                 statuses.record_shutdown(identity, session)
             case messages.AgentLost(identity=identity, session=session):
                 statuses.record_lost(identity, session)
+            case messages.AgentSentAway(identity=identity, session=session):
+                statuses.record_sent_away(identity, session)
             case messages.HelloRefused(identity=identity, code=code):
                 statuses.record_refusal(identity, code)
             case messages.ChildReady(is_open=is_open):

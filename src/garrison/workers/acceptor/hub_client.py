@@ -24,6 +24,7 @@ from garrison.workers.messages import (
     AgentKeepalive,
     AgentLeft,
     AgentLost,
+    AgentSentAway,
     AgentStarted,
     AgentStopped,
     AskProbeAnswer,
@@ -198,6 +199,9 @@ class HubPorts:
 
     def record_shutdown(self, identity: str, session: str) -> None:
         self._report(AgentStopped(identity, session))
+
+    def record_sent_away(self, identity: str, session: str) -> None:
+        self._report(AgentSentAway(identity, session))
 
     def record_lost(self, identity: str, session: str) -> None:
         self._report(AgentLost(identity, session))

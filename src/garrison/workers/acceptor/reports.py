@@ -1,6 +1,6 @@
 """Status reports that an acceptor has not sent to the hub yet. Pure.
 
-Only the latest report of each kind is kept for an agent, so that there are at most five for each agent while the hub
+Only the latest report of each kind is kept for an agent, so that there are at most six for each agent while the hub
 is slow.
 """
 
