@@ -86,6 +86,7 @@ REVIEWED = {
     "node/config_load.py": "_changed*2 unapplied*2",
     "cluster/settings/commands.py": "_check*2",
     "cluster/keys/placement_load.py": "_read_bundle",
+    "outputs/destinations/kafka/client.py": "__getattr__",
     "registry/statuses/model.py": "encode_status kept_alive",
 }
 """Module -> functions that reach members by computed names, and how often. All those names come from tables in the code.

@@ -8,9 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from garrison.agent.commands import UnpackBundle
+from garrison.agent.connection.orders import ManagerOrders
+from garrison.agent.requests import RetryRule
 from garrison.channel import bundle_client
 from garrison.channel.bundle_client import BundleTransfers
-from garrison.config.model import InternalOptions
 from garrison.ground.tasks import start
 from garrison.wire import control
 from garrison.wire.merged import encode_bundle
@@ -32,10 +34,23 @@ class Peer:
         self.last_valid_at = 0.0
         self.closed = False
         self.room = room
+        self.messages = self
+        self.bundle_part: tuple[str, int] | None = None
+        self.drained: asyncio.Future[None] = asyncio.Future()
         self.sent: list[bytes] = []
 
     def has_room(self) -> bool:
         return len(self.sent) < self.room
+
+    def pace(self, *, is_on: bool) -> None: ...
+
+    def congestion(self) -> asyncio.Future[None] | None:
+        return None if self.has_room() else self.drained
+
+    def take(self, count: int) -> None:
+        self.room += count
+        self.drained.set_result(None)
+        self.drained = asyncio.Future()
 
     def send(self, message: bytes) -> bool:
         assert self.has_room(), "the caller checks first"
@@ -50,45 +65,65 @@ def pushed(peer: Peer) -> bytes:
 def test_everything_arrives_in_order() -> None:
     async def play() -> None:
         peer = Peer(10_000)
-        assert await BundleTransfers(InternalOptions(), FakeClock()).push(peer, "001", BUNDLE)  # type: ignore[arg-type]
+        assert await BundleTransfers(FakeClock()).push(peer, "001", BUNDLE)  # type: ignore[arg-type]
         assert pushed(peer) == DATA and peer.sent[-1] == control.FILE_END and peer.transfer is None
 
     asyncio.run(play())
 
 
-def test_who_has_no_room_gets_one_pause_then_the_transfer_is_given_up(
-    caplog: pytest.LogCaptureFixture,
-) -> None:
+def test_a_slow_transfer_goes_on_and_is_not_repeated_by_a_late_keepalive() -> None:
     async def play() -> None:
         clock, peer = FakeClock(), Peer(20)
-        pushing = start(BundleTransfers(InternalOptions(), clock).push(peer, "001", BUNDLE), name="push")  # type: ignore[arg-type]
-        await clock.advance(0.5)
-        assert len(peer.sent) == 20 and not pushing.done()
-        peer.room = 30
-        await clock.advance(1)
-        assert len(peer.sent) == 30
-        peer.closed = True
-        await clock.advance(1)
-        assert not await pushing and "1246" not in caplog.text
+        transfers = BundleTransfers(clock)
+        pushing = start(transfers.push(peer, "001", BUNDLE), name="push")  # type: ignore[arg-type]
+        for room in (20, 40):
+            await until(lambda room=room: len(peer.sent) == room)
+            await clock.advance(bundle_client.MAX_STALL_S - 1)
+            peer.take(20)
+        assert await pushing and await transfers.push(peer, "001", BUNDLE)  # type: ignore[arg-type]
+        assert pushed(peer) == DATA
 
     asyncio.run(play())
 
 
-def test_a_peer_that_never_has_room_is_told_of(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_transfers_without_progress_end_and_the_status_names_the_agent(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
     async def play() -> None:
+        clock = FakeClock()
+        transfers = BundleTransfers(clock)
+        for _ in range(bundle_client.FAILING_AFTER):
+            assert not transfers.problems(clock.monotonic())
+            pushing = start(transfers.push(Peer(0), "001", BUNDLE), name="push")  # type: ignore[arg-type]
+            await clock.advance(bundle_client.MAX_STALL_S + 1)
+            assert not await pushing
+        assert "(1246)" in caplog.text and "agents 001" in transfers.problems(clock.monotonic())[0]
+        transfers.arrived("001")
+        assert not transfers.problems(clock.monotonic())
+
+    asyncio.run(play())
+
+
+def test_our_agent_gets_only_the_rest_after_a_lost_connection(tmp_path: Path) -> None:
+    async def play() -> None:
+        orders = ManagerOrders()
+        orders.receive(control.FileBegin(BUNDLE.md5, "merged.mg"))
+        orders.receive_chunk(DATA[:9000])
         async with running(Node(tmp_path)) as node:
-            agent = await StockAgent(WEB).connect(node.port)
-            await agent.hello()
             node.bundles[("web",)] = BUNDLE
-            node.server.driver.send_buffer_bytes = -1
-            agent.keepalive()
-            await until(lambda: [row[0] for row in node.statuses] == ["startup", "keepalive"])
-            await node.clock.advance(1.5)
-            await until(lambda: "(1246): Unable to send file 'merged.mg' to agent ID '001'." in caplog.text)
-            node.server.driver.send_buffer_bytes = 131072
-            agent.keepalive()
+            agent = await StockAgent(WEB).connect(node.port)
+            agent.send(control.encode_startup("v4.14.7", bundle_part=orders.transfer.bundle_part))
             assert await agent.receive() == control.ACK
-            assert isinstance(control.decode_from_manager(await agent.receive()), control.FileBegin)
+            orders.begin(RetryRule(), is_udp=False)
+            agent.keepalive()
+            rest = b""
+            while (message := await agent.receive()) != control.FILE_END:
+                if control.is_control(message):
+                    orders.receive(control.decode_from_manager(message))
+                else:
+                    rest += message
+                    orders.receive_chunk(message)
+            assert rest == DATA[9000:] and orders.receive(control.FileEnd()) == [UnpackBundle(DATA)]
 
     scene(play())
 
@@ -115,7 +150,7 @@ def test_a_keepalive_during_a_transfer_starts_no_second_one(tmp_path: Path) -> N
 
 def test_many_transfers_share_the_loop() -> None:
     async def play() -> None:
-        pushes = BundleTransfers(InternalOptions(), FakeClock())
+        pushes = BundleTransfers(FakeClock())
         peers = [Peer(10_000) for _ in range(3 * bundle_client.MAX_AT_ONCE)]
         tasks = [start(pushes.push(peer, "001", BUNDLE), name="push") for peer in peers]  # type: ignore[arg-type]
         turns, max_in_a_turn, before = 0, 0, 0

@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from garrison.agent.commands import AgentLogLine, Command, RemoveFile, StoreFile, UnpackBundle
 from garrison.ground.errors import PeerError
 from garrison.ground.log import printable
+from garrison.wire.control import resumed_name
 from garrison.wire.merged import decode_bundle
 
 BUNDLE = "merged.mg"
@@ -44,8 +45,22 @@ class Transfer:
     def is_open(self) -> bool:
         return self._name is not None
 
+    @property
+    def bundle_part(self) -> tuple[str, int] | None:
+        """The checksum of a bundle that arrived in part, and the size of this part."""
+        return (self._md5, len(self._received)) if self._received and self._name in (BUNDLE, None) else None
+
+    def suspend(self) -> None:
+        """The connection ended. The received part of a bundle is kept, so that a Garrison node can send the rest."""
+        if self.bundle_part is None:
+            self.abort()
+        self._name = None
+
     def begin(self, md5: str, name: str) -> list[Command]:
-        """The manager announces a file. This ends an open transfer."""
+        """The manager announces a file, or the rest of `bundle_part`. A new file ends an open transfer."""
+        if (part := self.bundle_part) and (md5, name) == (part[0], resumed_name(BUNDLE, part[1])):
+            self._name = BUNDLE
+            return []
         self.abort()
         plain = plain_name(name)
         if plain is None:

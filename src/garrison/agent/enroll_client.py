@@ -18,6 +18,7 @@ from garrison.agent.enroll import (
     names_address,
     read_reply,
 )
+from garrison.ground.connect import open_stream
 from garrison.wire.client_keys import KeyEntry
 from garrison.wire.enroll_line import EnrollRequest, encode_request
 
@@ -92,8 +93,8 @@ async def _connect(
         report(OperatorLine("INFO", "Verifying manager's certificate"))
     try:
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            return await asyncio.open_connection(
-                host, request.port, ssl=context, server_hostname=_sni(request.address), limit=MAX_REPLY_BYTES
+            return await open_stream(
+                host, request.port, context, server_hostname=_sni(request.address), limit=MAX_REPLY_BYTES
             )
     except ssl.SSLCertVerificationError:
         report(OperatorLine("ERROR", "Unable to verify server certificate"))

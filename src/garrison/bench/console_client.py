@@ -15,6 +15,7 @@ from urllib.parse import urlencode
 
 from garrison.bench.console_pages import PageAnswer
 from garrison.bench.options import BenchmarkTarget
+from garrison.ground.connect import open_blocking_socket
 from garrison.ground.errors import Refused
 
 TIMEOUT_S = 60.0
@@ -34,6 +35,7 @@ class ConsoleReader:
             context.check_hostname = False
             context.load_verify_locations(certificate)
         self._connection = http.client.HTTPSConnection(address, port, timeout=TIMEOUT_S, context=context)
+        self._connection._create_connection = open_blocking_socket  # type: ignore[attr-defined]
         self._place = f"https://{address}:{port}"
         self._cookie = ""
 

@@ -114,6 +114,10 @@ class UdpPeer:
     def has_room(self) -> bool:
         return self._table.has_room()
 
+    def pace(self, *, is_on: bool) -> None: ...
+
+    def congestion(self) -> None: ...
+
     def send(self, message: bytes) -> bool:
         if self.session.closed:
             return False

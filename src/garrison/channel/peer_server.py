@@ -26,6 +26,9 @@ from garrison.wire.counters import Counters
 from garrison.wire.health_check import FRAMED_PING
 from garrison.wire.proxy_header import HeaderReader
 
+MAX_PACED_BYTES = 16 * 1024
+"""Unsent data of a transfer, in this process and again in the kernel. Other messages to the agent wait behind it."""
+
 SO_MEMINFO, MEMINFO_BYTES, MEMINFO_DROPS = 55, 36, 8
 """A Linux socket option that Python does not name. It returns nine numbers; the last one counts lost datagrams."""
 
@@ -54,6 +57,14 @@ class Peer(Protocol):
 
     def has_room(self) -> bool:
         """True while the send buffer is not full."""
+        ...
+
+    def pace(self, *, is_on: bool) -> None:
+        """Keeps the kernel's unsent data small during a transfer, so that other messages do not wait behind it."""
+        ...
+
+    def congestion(self) -> asyncio.Future[None] | None:
+        """A future that ends when the link takes data again or is closed; None when it takes data now."""
         ...
 
     def send(self, message: bytes) -> bool:
@@ -172,6 +183,7 @@ class TcpPeer(asyncio.Protocol):
     """One TCP connection."""
 
     __slots__ = (
+        "_congestion",
         "_early",
         "_header",
         "_host",
@@ -197,6 +209,7 @@ class TcpPeer(asyncio.Protocol):
         self._header: HeaderReader | None = None
         self._early = b""
         self._is_behind_balancer = False
+        self._congestion: asyncio.Future[None] | None = None
         self._is_finishing = False
         self._is_half_closed = False
         self._is_in = False
@@ -298,6 +311,29 @@ class TcpPeer(asyncio.Protocol):
         self.session.closed = True
         self._host.lost(self)
         self._transport = None
+        self.resume_writing()
+
+    def pause_writing(self) -> None:
+        self._congestion = asyncio.get_running_loop().create_future()
+
+    def resume_writing(self) -> None:
+        if self._congestion is not None:
+            self._congestion.set_result(None)
+            self._congestion = None
+
+    def congestion(self) -> asyncio.Future[None] | None:
+        return self._congestion
+
+    def pace(self, *, is_on: bool) -> None:
+        transport = self._transport
+        if (
+            transport is None
+            or transport.is_closing()
+            or (sock := transport.get_extra_info("socket")) is None
+        ):
+            return
+        transport.set_write_buffer_limits(high=MAX_PACED_BYTES)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, MAX_PACED_BYTES if is_on else 0)
 
     def has_room(self) -> bool:
         transport = self._transport

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 
+from garrison.ground.connect import open_stream
 from garrison.ground.errors import PeerError
 from garrison.wire import node_probe
 from garrison.wire.agent_frame import FrameReader, encode_frame
@@ -21,7 +22,7 @@ async def probe_node(address: str, port: int, cluster_key: str, within_s: float 
     """
     probe = node_probe.encode_probe(cluster_key, os.urandom(node_probe.NONCE_BYTES))
     async with asyncio.timeout(within_s):
-        reader, writer = await asyncio.open_connection(address, port)
+        reader, writer = await open_stream(address, port)
         try:
             writer.write(encode_frame(probe))
             frames = FrameReader()

@@ -126,7 +126,9 @@ class AgentServer:
     def report(self) -> IntakeReport:
         """The losses, waits and problems of this server."""
         budgets, journal = self.driver.intake.budgets, self._deps.journal
-        problems = budgets.problems(self.driver.now())
+        problems = budgets.problems(self.driver.now()) + self.driver.reports.pushes.problems(
+            self.driver.now()
+        )
         if journal is not None:
             problems += filter(None, (journal.problem, journal.held().problem))
         return IntakeReport(

@@ -70,7 +70,7 @@ class SessionDriver:
             self.connections,
             is_each_checked=self.rules.verify_counters,
         )
-        self.reports = StatusReporter(deps, options, self.connections, self.task_set)
+        self.reports = StatusReporter(deps, self.connections, self.task_set)
         self.intake = EventIntake(
             self,
             deps,

@@ -10,7 +10,6 @@ from garrison.channel.connection_table import ConnectionTable
 from garrison.channel.peer_server import Peer
 from garrison.channel.ports import AgentServerDependencies
 from garrison.channel.protocol.effects import KeepaliveReceived
-from garrison.config.model import InternalOptions
 from garrison.ground.errors import GarrisonError
 from garrison.ground.log import ProgramAdapter
 from garrison.ground.tasks import TaskSet
@@ -25,14 +24,13 @@ class StatusReporter:
     def __init__(
         self,
         deps: AgentServerDependencies,
-        options: InternalOptions,
         connections: ConnectionTable[Peer],
         task_set: TaskSet,
     ) -> None:
         self._deps = deps
         self._connections = connections
         self._task_set = task_set
-        self._pushes = BundleTransfers(options, deps.clock)
+        self.pushes = BundleTransfers(deps.clock)
         self._server_id = deps.entropy.bytes(4).hex()
         self._assigning: set[str] = set()
         self._unanswered: list[Peer] = []
@@ -69,13 +67,15 @@ class StatusReporter:
             if not self.is_batching:
                 self._report_unchanged()
             return
+        if synced:
+            self.pushes.arrived(agent.id)
         peer.session.reported = effect.keepalive if synced else None
         self._deps.statuses.record_keepalive(
             agent.id, self.session_name(peer), effect.keepalive, synced=synced
         )
         if bundle is not None and not synced and peer.transfer is None:
             peer.transfer = bundle
-            self._task_set.start(self._pushes.push(peer, agent.id, bundle), name="push")
+            self._task_set.start(self.pushes.push(peer, agent.id, bundle), name="push")
 
     def flush(self) -> None:
         """Answers and reports the keepalives of a batch."""

@@ -20,6 +20,7 @@ from nats.js import JetStreamContext
 from nats.js.api import StreamConfig
 
 from garrison.fabric.identity.certificates import SERVER_NAME, IdentityFiles
+from garrison.fabric.transport_client import AllAddressesTransport
 from garrison.ground.clock import Clock
 from garrison.ground.errors import EngineAway, FabricError, GarrisonError, StoreError
 from garrison.ground.tasks import first_of
@@ -220,6 +221,7 @@ async def open_session(
 ) -> EngineSession:
     """A session with `member` (`host:port`); `Unreachable` with the reason."""
     client = EngineClient()
+    client._transport = AllAddressesTransport()
     failures: list[BaseException] = []
     session = EngineSession(client, member, clock)
 

@@ -11,6 +11,7 @@ import asyncio
 import socket
 import ssl
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from itertools import zip_longest
 from typing import Any, TypeVar
 
@@ -129,3 +130,12 @@ async def open_stream(
         return await asyncio.open_connection(sock=await _connect(address), ssl=tls, **options)
 
     return await _race(await resolve(host, port), attempt, lambda streams: streams[1].transport.abort())
+
+
+def open_blocking_socket(address: tuple[str, int], timeout_s: float | None, *_: object) -> socket.socket:
+    """As `socket.create_connection` without a source address, for code that has no event loop."""
+    with ThreadPoolExecutor(1) as thread:  # the caller's thread may run a loop
+        opened = thread.submit(asyncio.run, asyncio.wait_for(open_socket(*address), timeout_s)).result()
+    opened.settimeout(timeout_s)
+    opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return opened

@@ -28,6 +28,7 @@ _STARTUP = b"agent startup "
 _REQUEST = re.compile(rb"req (\S+) (\S+)(?: (.*))?", re.DOTALL)
 _ANSWER = re.compile(rb"req ([0-9a-fA-F]{1,8}) (.*)", re.DOTALL)
 _FILE_BEGIN = re.compile(rb"up file (\S+) ([^\n]*)\n?")
+_BUNDLE_PART = re.compile(r"([0-9a-f]{32}):([0-9]{1,10})")
 _DB_SYNC = re.compile(rb"syscollector_\S+ ")
 
 
@@ -39,6 +40,8 @@ class Startup:
     problem: Literal["unparsable", "no version"] | None = None
     wants_receipts: bool = False
     wants_heartbeats: bool = False
+    bundle_part: tuple[str, int] | None = None
+    """The checksum of a bundle whose transfer broke off, and the number of its bytes that the agent has."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,7 +183,9 @@ def _startup(text: bytes) -> Startup:
     version = fields.get("version") if isinstance(fields, dict) else None
     if not isinstance(version, str):
         return Startup(problem="no version")
+    part = _BUNDLE_PART.fullmatch(text_part) if isinstance(text_part := fields.get("resume"), str) else None
     return Startup(
+        bundle_part=(part[1], int(part[2])) if part else None,
         version=version,
         wants_receipts=fields.get("receipts") == 1,
         wants_heartbeats=fields.get("heartbeats") == 1,
@@ -229,13 +234,21 @@ def _err_text(body: bytes) -> str:
     return text if isinstance(text, str) else ""
 
 
-def encode_startup(version: str, *, wants_receipts: bool = False, wants_heartbeats: bool = False) -> bytes:
+def encode_startup(
+    version: str,
+    *,
+    wants_receipts: bool = False,
+    wants_heartbeats: bool = False,
+    bundle_part: tuple[str, int] | None = None,
+) -> bytes:
     """The first message of an agent; `version` is such as `v4.14.7`. See `receipts` for the extension."""
     fields: dict[str, str | int] = {"version": version}
     if wants_receipts:
         fields["receipts"] = 1
     if wants_heartbeats:
         fields["heartbeats"] = 1
+    if bundle_part is not None:
+        fields["resume"] = f"{bundle_part[0]}:{bundle_part[1]}"
     return PREFIX + _STARTUP + json.dumps(fields, separators=(",", ":")).encode()
 
 
@@ -257,6 +270,11 @@ def encode_assessment_request(policy: str, *, is_first: bool) -> bytes:
 def encode_file_begin(md5: str, name: str) -> bytes:
     """Chunks of the file `name` follow."""
     return PREFIX + f"up file {md5} {name}\n".encode()
+
+
+def resumed_name(name: str, offset: int) -> str:
+    """The name in `FileBegin` when the chunks begin at `offset`; only for an agent that named a `bundle_part`."""
+    return f"{name}+{offset}"
 
 
 def encode_request(counter: str, target: str, payload: bytes | None) -> bytes:

@@ -79,7 +79,7 @@ def test_a_line_for_a_node_that_stopped_reading_reaches_the_next_node(
             async with agent_running(home):
                 await until(lambda: first.events)
                 if (datagrams := first.server._port.datagrams) is not None:
-                    monkeypatch.setattr(datagrams._transport, "sendto", lambda *_: None)
+                    monkeypatch.setattr(datagrams, "send", lambda *_: True)
                 else:
                     first.server._port.stop_accepting()
                     for peer in first.server.driver.handover.peers:

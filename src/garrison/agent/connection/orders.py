@@ -19,20 +19,21 @@ from garrison.wire import control
 
 
 class ManagerOrders:
-    """Turns orders into commands for the driver. `begin` forgets the transfer and the requests of an old connection."""
+    """Turns orders into commands for the driver. `begin` ends the transfer and the requests of an old connection."""
 
     def __init__(self) -> None:
+        self.transfer = Transfer()
         self.begin(RetryRule(), is_udp=False)
 
     def begin(self, rule: RetryRule, *, is_udp: bool) -> None:
         """A new connection is open."""
         self._is_udp = is_udp
-        self._transfer = Transfer()
+        self.transfer.suspend()
         self._answers = PendingAnswers(rule)
 
     @property
     def is_receiving_file(self) -> bool:
-        return self._transfer.is_open
+        return self.transfer.is_open
 
     def next_deadline(self) -> float | None:
         """The next time at which `expire` has an answer to repeat."""
@@ -40,16 +41,16 @@ class ManagerOrders:
 
     def receive_chunk(self, message: bytes) -> list[Command]:
         """A message that is no control message: a piece of a pushed file."""
-        return self._transfer.chunk(message)
+        return self.transfer.chunk(message)
 
     def receive(self, order: control.FromManager) -> list[Command]:
         """Commands for one control message; none for those that concern the connection itself."""
-        self._transfer.control_seen()
+        self.transfer.control_seen()
         match order:
             case control.FileBegin(md5=md5, name=name):
-                return self._transfer.begin(md5, name)
+                return self.transfer.begin(md5, name)
             case control.FileEnd():
-                return self._transfer.end()
+                return self.transfer.end()
             case control.Execd(payload=payload):
                 return [RunResponse(payload)]
             case control.AgentRequest(counter=counter, target=target, payload=payload):
@@ -58,7 +59,7 @@ class ManagerOrders:
                 self._answers.acknowledge(counter)
                 return []
             case control.UnknownControl():
-                self._transfer.abort()
+                self.transfer.abort()
                 return [AgentLogLine("WARNING", "Unknown message received from server.")]
             case control.Syscheck(text=text) | control.DbSync(text=text) | control.ScaDump(text=text):
                 return [OrderScanModule(text)]

@@ -184,7 +184,10 @@ class AgentSession:
         return [
             SendNow(
                 control.encode_startup(
-                    self.settings.version, wants_receipts=asks and is_tcp, wants_heartbeats=asks
+                    self.settings.version,
+                    wants_receipts=asks and is_tcp,
+                    wants_heartbeats=asks,
+                    bundle_part=self._orders.transfer.bundle_part if asks and is_tcp else None,
                 )
             )
         ]

@@ -7,6 +7,7 @@ import socket
 from collections.abc import Sequence
 
 from garrison.api.questions import Reachability
+from garrison.ground.connect import open_stream
 
 WITHIN_S = 2.0
 """Halving it calls slow but good lines silent; doubling it delays the answer for addresses that drop packets."""
@@ -33,7 +34,7 @@ async def reach(address: str, ports: Sequence[int], within_s: float = WITHIN_S) 
 async def _state(address: str, port: int, within_s: float) -> str:
     try:
         async with asyncio.timeout(within_s):
-            _, writer = await asyncio.open_connection(address, port)
+            _, writer = await open_stream(address, port)
     except ConnectionRefusedError:
         return "refused"
     except TimeoutError:

@@ -12,6 +12,7 @@ from garrison.bench.inventory.hosts_load import CHECKS, DAILY_MESSAGES, ModelSca
 from garrison.bench.load.sealing import Sealer
 from garrison.bench.options import BenchmarkTarget
 from garrison.bench.run_serve import BenchmarkRun
+from garrison.ground.connect import open_stream
 from garrison.ground.errors import Refused
 from garrison.ground.tasks import run_all
 from garrison.wire import agent_message, control
@@ -44,7 +45,7 @@ class ConnectedHost:
         """Leave the present manager, and connect to `target`."""
         for _ in range(MAX_ROUNDS):
             self.close()
-            self._reader, self._writer = await asyncio.open_connection(*target.place)
+            self._reader, self._writer = await open_stream(*target.place)
             self.send([control.encode_startup("v4.14.0")])
             try:
                 await self._receive()

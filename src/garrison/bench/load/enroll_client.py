@@ -19,6 +19,7 @@ from garrison.bench.load.agent_client import VERSION
 from garrison.bench.load.sealing import Sealer
 from garrison.bench.load.swarm_client import IP_BIND_ADDRESS_NO_PORT
 from garrison.bench.plan import AGENTS_PER_SOURCE
+from garrison.ground.connect import connect_first, resolve
 from garrison.ground.errors import PeerError
 from garrison.ground.log import printable
 from garrison.ground.tasks import TaskSet
@@ -170,17 +171,12 @@ def _complete(reply: bytes) -> KeyEntry | EnrollmentError | None:
 
 async def connected(server: tuple[str, int], sources: tuple[str, ...], place: int) -> socket.socket:
     """Return a connection to `server` from the source address of agent `place`."""
-    sock = socket.socket(socket.AF_INET6 if ":" in server[0] else socket.AF_INET, socket.SOCK_STREAM)
-    try:
-        sock.setblocking(False)
-        if sources:
-            sock.setsockopt(socket.IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1)
-            sock.bind((sources[place // AGENTS_PER_SOURCE % len(sources)], 0))
-        await asyncio.get_running_loop().sock_connect(sock, server)
-    except BaseException:
-        sock.close()
-        raise
-    return sock
+
+    def bind(sock: socket.socket) -> None:
+        sock.setsockopt(socket.IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1)
+        sock.bind((sources[place // AGENTS_PER_SOURCE % len(sources)], 0))
+
+    return await connect_first(await resolve(*server), prepare=bind if sources else None)
 
 
 def tls_context() -> ssl.SSLContext:

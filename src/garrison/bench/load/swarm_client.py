@@ -21,6 +21,7 @@ from garrison.bench.load.lines import LOCATION, mark_line
 from garrison.bench.load.sealing import share_of
 from garrison.bench.load.tally import LoadTally
 from garrison.bench.plan import AGENTS_PER_SOURCE, paced
+from garrison.ground.connect import connect_first, resolve
 from garrison.ground.tasks import TaskSet
 from garrison.wire.client_keys import KeyEntry
 
@@ -271,24 +272,21 @@ class SimulatedAgents:
 
     async def _connect(self, loop: asyncio.AbstractEventLoop, agent: SimulatedAgent) -> None:
         address = self._orders.servers[agent.server]
-        sock = socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET, socket.SOCK_STREAM)
-        try:
-            sock.setblocking(False)
+
+        def prepare(sock: socket.socket) -> None:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SEND_BUFFER_BYTES)
             if self._orders.sources:
                 sock.setsockopt(socket.IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1)
                 sock.bind((self._orders.sources[agent.place // AGENTS_PER_SOURCE], 0))
+
+        try:
             async with asyncio.timeout(HELLO_TIMEOUT_S):
-                await loop.sock_connect(sock, address)
-            await loop.create_connection(lambda: agent, sock=sock)
-        except (OSError, TimeoutError):
-            sock.close()
+                opened = await connect_first(await resolve(*address), prepare=prepare)
+            await loop.create_connection(lambda: agent, sock=opened)
+        except OSError:
             agent.phase = AgentPhase.IDLE
             self.failed(agent, refused=False)
             return
-        except asyncio.CancelledError:
-            sock.close()
-            raise
         self._hellos.append((self.now() + HELLO_TIMEOUT_S, agent))
 
     # -- events of agents ---------------------------------------------------------------------------------------------

@@ -85,6 +85,7 @@ class MessageReader:
         "_shutdown_count",
         "_since",
         "_startup_count",
+        "bundle_part",
         "has_heartbeats",
         "has_receipts",
         "last_number",
@@ -99,6 +100,8 @@ class MessageReader:
         self._keepalive_hash = 0
         self._early_keepalive: Keepalive | None = None
         """A keepalive that came without a hello. It is reported once the agent is admitted."""
+        self.bundle_part: tuple[str, int] | None = None
+        """See `control.Startup`. `BundleTransfers` clears it."""
         self.has_receipts = self.has_heartbeats = False
         self.last_number = b""
         """The number for the next receipt. `EventReceipts` clears it."""
@@ -178,6 +181,7 @@ class MessageReader:
         is_higher = startup.version and compare_versions(startup.version, self._rules.our_version) > 0
         if is_higher and not self._rules.allow_higher_versions:
             return [RefusedVersion(agent, 1), SendMessage(control.encode_err(HIGHER_VERSION))]
+        self.bundle_part = startup.bundle_part
         self.has_receipts = startup.wants_receipts and self._rules.offers_receipts
         self.has_heartbeats = startup.wants_heartbeats and (self.has_receipts or self._rules.is_udp)
         return [AdmitAgent(agent, startup.version[:32] if startup.version else None)]

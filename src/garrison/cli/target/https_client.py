@@ -16,6 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from garrison.cli.target.client import CALL_WITHIN_S, CommandTarget, QueryValues, refusal_of, request_target
+from garrison.cli.target.http_connect_client import http_client
 from garrison.cli.target.operations import answer_through_api
 from garrison.cluster.control.client import MAX_ANSWER_BYTES, NotRunning, checked_answer
 from garrison.cluster.control.context_store import load_contexts, save_contexts
@@ -101,19 +102,20 @@ class RemoteTarget(CommandTarget):
         if time.time() >= self._renew_at:
             self._renew()
         try:
-            with httpx.stream(
-                method,
-                self._url + target,
-                content=None if body is None else encode(body),
-                headers={
-                    "Authorization": self._authorization,
-                    "Content-Type": "application/json",
-                    "Accept-Encoding": "identity",
-                },
-                timeout=httpx.Timeout(CALL_WITHIN_S, connect=CONNECT_WITHIN_S),
-                verify=self._tls,
-                trust_env=False,
-            ) as response:
+            with (
+                http_client(verify=self._tls, trust_env=False) as client,
+                client.stream(
+                    method,
+                    self._url + target,
+                    content=None if body is None else encode(body),
+                    headers={
+                        "Authorization": self._authorization,
+                        "Content-Type": "application/json",
+                        "Accept-Encoding": "identity",
+                    },
+                    timeout=httpx.Timeout(CALL_WITHIN_S, connect=CONNECT_WITHIN_S),
+                ) as response,
+            ):
                 if response.status_code == 401 and (method, target) != ("POST", LOG_IN):
                     raise Refused(
                         f"the token has ended or is invalid: run garrison login --cluster {self._url}"

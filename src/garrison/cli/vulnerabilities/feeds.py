@@ -118,11 +118,10 @@ def _build(options: argparse.Namespace) -> None:
         key = Ed25519PrivateKey.generate()
     sources, folder = sorted(set(options.source or SOURCES)), options.folder or Path(f"{options.out}.sources")
     if not options.folder:
-        import httpx
-
+        from garrison.cli.target.http_connect_client import http_client
         from garrison.vulnerabilities.feeds.download_client import download_source
 
-        with httpx.Client(follow_redirects=True) as client:
+        with http_client(follow_redirects=True) as client:
             for source in sources:
                 _note(f"Downloading {source} into {folder}")
                 download_source(client, source, folder)

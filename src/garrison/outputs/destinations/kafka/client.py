@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from ssl import SSLContext
+from typing import Any
 
 from aiokafka import AIOKafkaProducer, conn
 from aiokafka.errors import KafkaConnectionError, KafkaError, MessageSizeTooLargeError
 
 from garrison.config.outputs.kinds import BrokerConfig
+from garrison.ground.connect import open_socket
 from garrison.ground.tasks import start
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.destination import BatchReceipt, Destination, DestinationAway, OutputContext
@@ -38,6 +41,31 @@ class _BoundedProtocol(conn.AIOKafkaProtocol):  # type: ignore[misc]
 
 
 conn.AIOKafkaProtocol = _BoundedProtocol  # aiokafka has no option for this limit; only this output uses it
+
+
+class _AllAddressesLoop:
+    """The running loop as aiokafka's connections see it: they try all addresses of a broker's name."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._loop, name)
+
+    async def create_connection(
+        self, factory: Callable[[], asyncio.Protocol], host: str, port: int, ssl: SSLContext | None
+    ) -> tuple[asyncio.Transport, asyncio.Protocol]:
+        opened, name = await open_socket(host, port), host if ssl else None
+        return await self._loop.create_connection(factory, sock=opened, ssl=ssl, server_hostname=name)
+
+
+class _AllAddressesConnection(conn.AIOKafkaConnection):  # type: ignore[misc]
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        self._loop = _AllAddressesLoop(asyncio.get_running_loop())
+
+
+conn.AIOKafkaConnection = _AllAddressesConnection
 
 
 class KafkaDestination(Destination):

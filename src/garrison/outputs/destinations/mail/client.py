@@ -11,6 +11,7 @@ from tempfile import TemporaryFile
 import aiosmtplib
 
 from garrison.config.outputs.mail import MailConfig, SmtpConfig
+from garrison.ground.connect import open_socket
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.connection_client import CLOSE_TIMEOUT_S, failure_text
 from garrison.outputs.destination import (
@@ -76,14 +77,13 @@ async def send_mail(text: MailText, smtp: SmtpConfig, recipient: str, context: O
             isinstance(error, aiosmtplib.SMTPDataError) and error.code >= 500
         )
         raise (BatchRefused if is_final else DestinationAway)(f"SMTP {error.code} {error.message}") from None
-    except aiosmtplib.SMTPException as error:
+    except (aiosmtplib.SMTPException, OSError) as error:
         raise DestinationAway(failure_text(error)) from None
 
 
 async def _submit(mail: bytes, smtp: SmtpConfig, recipient: str, context: OutputContext) -> None:
     client = aiosmtplib.SMTP(
         hostname=smtp.server,
-        port=smtp.port,
         local_hostname=smtp.helo or context.host_name,
         username=smtp.username or None,
         password=smtp.password,
@@ -91,8 +91,9 @@ async def _submit(mail: bytes, smtp: SmtpConfig, recipient: str, context: Output
         start_tls=smtp.security == "starttls",
         tls_context=None if smtp.security == "none" else await load_client_tls(smtp.tls, context.home.root),
     )
+    opened = await open_socket(smtp.server, smtp.port)
     with closing(client):
-        await client.connect()
+        await client.connect(sock=opened)
         await client.sendmail(smtp.sender, [recipient], mail)
         with suppress(aiosmtplib.SMTPException, OSError):  # the server has the mail
             await client.quit(timeout=CLOSE_TIMEOUT_S)

@@ -11,6 +11,7 @@ from nats.js.errors import APIError, NoStreamResponseError
 from nats.protocol.parser import Parser
 
 from garrison.config.outputs.kinds import BrokerConfig
+from garrison.fabric.transport_client import AllAddressesTransport
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.connection_client import failure_text
 from garrison.outputs.destination import BatchReceipt, Destination, DestinationAway, OutputContext
@@ -46,6 +47,7 @@ class NatsDestination(Destination):
     async def start(self) -> None:
         config = self._config
         self._client, self._last_error = Client(), None
+        self._client._transport = AllAddressesTransport()
         self._client._ps = _BoundedParser(self._client)
         try:
             await self._client.connect(

@@ -16,6 +16,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from garrison.config.outputs.stock import SyslogOutputConfig
+from garrison.ground.connect import connect_first, open_stream, resolve
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.destination import BatchReceipt, Destination, DestinationAway, OutputContext
 from garrison.outputs.destinations.syslog.formats import syslog_message
@@ -41,14 +42,15 @@ class SyslogDatagrams(Destination):
         self._config = config
         self._host = _host_of(config, context)
         self._socket: socket.socket | None = None
+        self._starts = 0
 
     async def start(self) -> None:
-        found = await asyncio.get_running_loop().getaddrinfo(
-            self._config.server, self._config.port, type=socket.SOCK_DGRAM
-        )
-        family, *_, address = min(found, key=lambda each: each[0])  # IPv4 first, as in 4.x
-        self._socket = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
-        self._socket.connect(address)
+        """Use the next address of the name at each start, because only a refusal shows that an address is wrong."""
+        addresses = await resolve(self._config.server, self._config.port)
+        addresses.sort(key=lambda address: address[0])  # IPv4 first, as in 4.x
+        address = addresses[self._starts % len(addresses)]
+        self._starts += 1
+        self._socket = await connect_first([address], socket.SOCK_DGRAM)
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
         assert self._socket is not None
@@ -82,7 +84,7 @@ class SyslogConnection(Destination):
     async def start(self) -> None:
         config = self._config
         tls = await load_client_tls(config.tls, self._home) if config.protocol == "tls" else None
-        self._streams = await asyncio.open_connection(config.server, config.port, ssl=tls)
+        self._streams = await open_stream(config.server, config.port, tls)
         await _expect_silence(self._streams[0], ACCEPT_S)
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:

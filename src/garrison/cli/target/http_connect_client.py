@@ -1,0 +1,32 @@
+"""Makes a blocking httpx client try all addresses of a name side by side. The asynchronous client does this itself."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import httpcore
+import httpx
+from httpcore._backends.sync import SyncStream
+
+from garrison.ground.connect import open_blocking_socket
+
+
+class _AllAddresses(httpcore.SyncBackend):
+    def connect_tcp(
+        self, host: str, port: int, timeout: float | None = None, *_: Any, **__: Any
+    ) -> SyncStream:
+        try:
+            return SyncStream(open_blocking_socket((host, port), timeout))
+        except TimeoutError as error:
+            raise httpcore.ConnectTimeout("timed out") from error
+        except OSError as error:
+            raise httpcore.ConnectError(error) from error
+
+
+def http_client(**options: Any) -> httpx.Client:
+    """An `httpx.Client` with these options. httpx has no option for its network backend."""
+    client = httpx.Client(**options)
+    for transport in (client._transport, *client._mounts.values()):
+        if isinstance(transport, httpx.HTTPTransport):
+            transport._pool._network_backend = _AllAddresses()
+    return client
