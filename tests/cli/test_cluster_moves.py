@@ -68,7 +68,7 @@ def test_drain_names_missing_agents_and_the_next_step(
     assert drain("w1") == 0
     said = capsys.readouterr().out
     assert said.count("w1: 3 agents remain, 7 moved to other nodes, 1 on the way") == 1
-    assert "2 agents left this node but did not connect to another: 004 and more" in said
+    assert "2 agents left w1 and have not reached another node: 004 (+1)" in said
     assert (
         "w1 is the master: run garrison cluster step-down" in said and "may be stopped without losing" in said
     )
@@ -81,7 +81,7 @@ def test_drain_goes_on_after_the_time_limit_and_after_an_interrupt(
     assert drain("w1", "--wait", "0.01") == 1
     assert "still has 3 agents after 0.01 s. The drain goes on" in capsys.readouterr().err
     assert drain("w1", "--wait", "0", "--json") == 0
-    assert json.loads(capsys.readouterr().out) == BUSY
+    assert json.loads(capsys.readouterr().out) == BUSY | {"stranded": {"node": "", "count": 0, "named": []}}
     Answers(
         monkeypatch, drain=[{"node": "w1", "was_drained": True}], drain_progress=[BUSY, KeyboardInterrupt()]
     )
