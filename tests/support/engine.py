@@ -76,6 +76,7 @@ async def engines(folder: Path, count: int = 1) -> AsyncIterator[list[Member]]:
             cluster_name="test",
             node_name=f"n{number}",
             bind_address=address,
+            own=address,
             port=port,
             engine_port=engine_port,
             members=tuple(addresses),

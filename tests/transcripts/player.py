@@ -15,8 +15,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from garrison.cluster.keys.cluster_keys import ClusterKeys
-from garrison.cluster.keys.placement_load import Placement
 from garrison.cluster.keys.rotation_commands import RotationCommands
+from garrison.cluster.network.placement_load import Placement
 from garrison.ground.errors import GarrisonError
 from garrison.registry.model import Agent
 from tests.simulation.agents import ModelAgent

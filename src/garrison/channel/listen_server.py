@@ -14,6 +14,7 @@ from garrison.channel.datagram_server import UdpPeers
 from garrison.channel.peer_server import PeerHost, TcpPeer
 from garrison.config.model import InternalOptions, RemoteConfig
 from garrison.ground.errors import ConfigError, Fault
+from garrison.ground.listener import all_addresses
 
 RESERVED_FILES = 256
 """Open files for everything but agents. Halving it may fail to open logs and streams under load; doubling it admits
@@ -49,7 +50,7 @@ def open_socket(
 
     With `reuse_port` several processes share the port.
     """
-    address = config.local_ip or ("::" if config.ipv6 else "0.0.0.0")
+    address = config.local_ip or all_addresses(ipv6=config.ipv6)
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     sock = socket.socket(family, kind)
     try:

@@ -55,11 +55,20 @@ class ClusterConfig:
     engine_port: int = 1517
     """Port for connections between engine members (ours)."""
     bind_addr: str = "0.0.0.0"
+    advertised_addr: str | None = None
+    """The address at which other hosts reach this node, where that is not one of its own (ours)."""
     nodes: tuple[str, ...] = ()
     hidden: bool = False
     engine_path: str | None = None
     """Path of another nats-server binary than the included one (ours)."""
     balance: BalanceConfig = BalanceConfig()
+    lines: tuple[tuple[str, int], ...] = field(default=(), compare=False, repr=False)
+    """The line of each option in `ossec.conf`, for faults that only the host reveals."""
+
+    def line_of(self, option: str) -> int:
+        """The line of an option of the block, or that of the block itself; 0 without a block."""
+        lines = dict(self.lines)
+        return lines.get(option, lines.get("cluster", 0))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

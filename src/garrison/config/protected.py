@@ -48,7 +48,7 @@ PATHS = TLS_FILES | frozenset(
 )
 """Options that name a file or folder. Paths inside of the home folder are allowed."""
 
-MEMBERSHIP = frozenset({"cluster/key", "cluster/nodes"})
+MEMBERSHIP = frozenset({"cluster/key", "cluster/nodes", "cluster/advertised_addr"})
 """Options that decide about the cluster of a node."""
 
 BUCKET = "history/s3"

@@ -24,6 +24,7 @@ class ManagerAnswers:
     key: str | None
     """None when the node has an issued identity instead."""
     bind: str = "0.0.0.0"
+    advertised: str | None = None
     cluster_name: str = "wazuh"
     nodes: tuple[str, ...] = ()
     port: int | str = 1516
@@ -85,8 +86,17 @@ def _shown(number: int | str) -> str:
 
 def _local_ip(bind: str) -> str:
     if bind in ("", "0.0.0.0", "::"):
-        return ""
+        return "    <!-- yes: listen on all addresses; no: on those of IPv4 only -->\n    <ipv6>yes</ipv6>\n"
     return f"    <!-- the address to listen on; without it, all addresses -->\n    <local_ip>{escape(bind)}</local_ip>\n"
+
+
+def _advertised(address: str | None) -> str:
+    if address is None:
+        return "    <!-- behind NAT, add <advertised_addr> with the address at which the others reach this node -->\n"
+    return f"""\
+    <!-- the address at which the others reach this node -->
+    <advertised_addr>{escape(address)}</advertised_addr>
+"""
 
 
 def manager_conf(answers: ManagerAnswers) -> str:
@@ -169,8 +179,9 @@ def manager_conf(answers: ManagerAnswers) -> str:
     <port>{_shown(answers.port)}</port>
     <!-- the port for connections between engine members -->
     <engine_port>{_shown(answers.engine_port)}</engine_port>
-    <!-- the address at which other nodes reach this one; 0.0.0.0: all of its addresses -->
+    <!-- the address on which the two ports above listen; 0.0.0.0: all addresses -->
     <bind_addr>{escape(answers.bind)}</bind_addr>
+{_advertised(answers.advertised)}\
     <!-- the engine members: one, three or five; three tolerate the failure of one, and five of two -->
     <nodes>
 {nodes}

@@ -24,7 +24,7 @@ from garrison.ground.clock import Clock
 from garrison.ground.errors import ConfigError, EngineAway, FabricError, Fault, PeerError, Refused
 from garrison.ground.limits.rate import RateLimit
 from garrison.ground.limits.source_queue import SlotQueue
-from garrison.ground.listener import PortListener, readable
+from garrison.ground.listener import PortListener, all_addresses, listening_socket, readable
 from garrison.ground.log import ProgramAdapter, printable
 from garrison.ground.tasks import Stop, TaskSet, first_of, pause
 from garrison.ground.version import PROTOCOL
@@ -439,20 +439,13 @@ class EnrollmentServer:
 
 def open_listener(config: AuthConfig) -> socket.socket:
     """A listening socket on the configured address; `ConfigError` 1206 when the port is taken."""
-    address = config.local_ip or ("::" if config.ipv6 else "0.0.0.0")
-    family = socket.AF_INET6 if ":" in address else socket.AF_INET
-    listener = socket.socket(family, socket.SOCK_STREAM)
+    address = config.local_ip or all_addresses(ipv6=config.ipv6)
     try:
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        if family == socket.AF_INET6:
-            listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
-        listener.bind((address, config.port))
-        listener.listen(BACKLOG)
-        listener.setblocking(False)
+        listener = listening_socket(address, config.port, BACKLOG)
     except OSError as error:
-        listener.close()
         found = f"(1206): Unable to Bind port '{config.port}' at {address} due to {error.strerror}"
         raise ConfigError([Fault(path="<auth>", line=0, found=found, expected="a free port")]) from error
+    listener.setblocking(False)
     return listener
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from nats.aio.client import Client
@@ -80,6 +80,8 @@ class EngineConnection:
         self.connected = asyncio.Event()
         self.refusal = ""
         """The reason why the cluster refuses this node, and the remedy; empty while it does not."""
+        self.on_local_address: Callable[[str], None] = lambda address: None
+        """Gets this host's address on each new connection, before any other part uses that connection."""
         self._port = port
         self._files = files
         self._inbox = inbox
@@ -160,6 +162,8 @@ class EngineConnection:
     def _use(self, session: EngineSession) -> None:
         self._session = session
         self._no_write_since = None
+        if address := session.client.local_address():
+            self.on_local_address(address)
         self.connected.set()
         log.info("Connected to the cluster engine at %s", session.member)
 

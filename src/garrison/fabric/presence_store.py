@@ -52,6 +52,10 @@ class Presence:
         """Monotonic time of the last refresh that the engine took, or of the start."""
         self._listeners: list[Callable[[], None]] = []
         self.refusal: str | None = None
+        self._rival: tuple[str, int] | None = None
+        """The instance and the revision of the last entry that another process had under this name."""
+        self.entered = asyncio.Event()
+        """Set once this node has its entry, so that no other live node has its name."""
         self.settled = asyncio.Event()
         """Set once the entries of all live nodes were read."""
 
@@ -125,11 +129,19 @@ class Presence:
         except FabricError as error:
             log.debug("presence not refreshed: %s", error)
             return False
+        if not self._revision:
+            return False
+        self.entered.set()
         self._node_info = replace(self._node_info, refreshed_at=node_info.refreshed_at)
         self._refreshed_at = self._clock.monotonic()
         return True
 
     async def _enter(self, bucket: Bucket, node_info: NodeInfo) -> int:
+        """Return the revision of the new entry; 0 while the entry of a former process must expire first.
+
+        Only a live process refreshes its entry. One at this node's own address is replaced at once, so that a restart
+        is fast; if it lives, it takes the entry back.
+        """
         await self._demand_common_version(bucket, node_info)
         try:
             return await bucket.create(node_info.name, encode_node_info(node_info))
@@ -138,10 +150,19 @@ class Presence:
         if entry is None:
             return await bucket.create(node_info.name, encode_node_info(node_info))
         other = decode_node_info(entry.value)
-        if other.instance == node_info.instance or other.address == node_info.address:
-            return await bucket.update(node_info.name, encode_node_info(node_info), entry.revision)
-        self.refusal = f"the node name '{node_info.name}' is already in use by {printable(other.address, 60)}"
-        raise Refused(self.refusal, 3028)
+        if other.instance != node_info.instance:
+            former, self._rival = self._rival, (other.instance, entry.revision)
+            where = printable(other.address, 60)
+            if former is not None and former[0] == other.instance and former[1] != entry.revision:
+                self.refusal = f"the node name '{node_info.name}' is already in use by {where}"
+                raise Refused(self.refusal, 3028)
+            if other.address != node_info.address:
+                if former != self._rival:
+                    log.warning(
+                        "A node of this name ran at %s: this node waits until its entry expires", where
+                    )
+                return 0
+        return await bucket.update(node_info.name, encode_node_info(node_info), entry.revision)
 
     async def _demand_common_version(self, bucket: Bucket, node_info: NodeInfo) -> None:
         for entry in await bucket.entries():

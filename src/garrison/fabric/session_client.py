@@ -90,6 +90,12 @@ class EngineClient(Client):
         """The name of the connected member, as the engine writes it."""
         return str(self._server_info.get("server_name", ""))
 
+    def local_address(self) -> str:
+        """This host's address on the connection; empty when it is closed."""
+        writer = getattr(self._transport, "_io_writer", None)
+        place = writer.get_extra_info("sockname") if writer is not None else None
+        return str(place[0]) if place else ""
+
     async def _process_headers(self, headers: bytes | None) -> dict[str, str] | None:
         if headers is None or (headers.startswith(_OF_A_WRITE) and b"\r\nKV-Operation:" not in headers):
             return None

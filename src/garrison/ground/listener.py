@@ -158,3 +158,14 @@ async def readable(connection: socket.socket) -> None:
 def _resolve(waiting: asyncio.Future[None]) -> None:
     if not waiting.done():
         waiting.set_result(None)
+
+
+def all_addresses(*, ipv6: bool) -> str:
+    """Return the address that stands for all of this host: `::` with IPv4 included, or 0.0.0.0 without IPv6."""
+    return "::" if ipv6 and socket.has_dualstack_ipv6() else "0.0.0.0"
+
+
+def listening_socket(address: str, port: int, backlog: int | None = None) -> socket.socket:
+    """Return a TCP socket that listens there; `::` takes IPv4 too. `OSError` when the port is taken."""
+    family, _, _, _, place = socket.getaddrinfo(address, port, type=socket.SOCK_STREAM)[0]
+    return socket.create_server(place, family=family, backlog=backlog, dualstack_ipv6=address == "::")

@@ -26,9 +26,9 @@ from garrison.cluster.joining.serve import Joining
 from garrison.cluster.journal.commands import JournalCommands
 from garrison.cluster.journal.store import Journal
 from garrison.cluster.keys.cluster_keys import ClusterKeys
-from garrison.cluster.keys.placement_load import Placement, placement_of
-from garrison.cluster.members.own_name_serve import OwnAddressWatch
 from garrison.cluster.members.serve import Membership
+from garrison.cluster.network.placement_load import Placement, placement_of
+from garrison.cluster.network.watch_serve import OwnEntryWatch
 from garrison.cluster.recovery.backup_commands import BackupCommands
 from garrison.cluster.recovery.commands import RecoveryCommands
 from garrison.cluster.settings.serve import PushedConfig
@@ -221,8 +221,8 @@ class Node:
     admission: LazyPart[Admission | None] = LazyPart(cluster_duties.make_admission)
     draining: LazyPart[Draining] = LazyPart(cluster_duties.make_draining)
     membership: LazyPart[Membership] = LazyPart(cluster_duties.make_membership)
-    own_name: LazyPart[OwnAddressWatch | None] = LazyPart(cluster_duties.make_own_name)
     joining: LazyPart[Joining] = LazyPart(cluster_duties.make_joining)
+    own_entry: LazyPart[OwnEntryWatch] = LazyPart(cluster_duties.make_own_entry_watch)
     balancer: LazyPart[Balancer] = LazyPart(cluster_duties.make_balancer)
     group_faults: LazyPart[GroupFaults] = LazyPart(lambda node: GroupFaults(node.home, node.lease.is_held))
     load: LazyPart[LoadReport] = LazyPart(cluster_duties.make_load_report)

@@ -25,7 +25,10 @@ LEADER_STREAMS = ("lease", "nodes", "agents", "manifest", "status")
 def make_presence(node: Node) -> Presence:
     """Return the list of live nodes, with this node's entry."""
     own = make_node_info(node.config, node.loaded.digest, node.placement, node.instance, node.host_name)
-    return Presence(node.link, node.clock, own)
+    presence = Presence(node.link, node.clock, own)
+    if node.placement.follows_route:
+        node.link.on_local_address = lambda address: presence.change(address=address)
+    return presence
 
 
 def make_restricted_nodes(node: Node) -> RestrictedNodeStore:

@@ -17,13 +17,12 @@ from garrison.cluster.joining.origin_store import set_foreign_engine_aside
 from garrison.cluster.joining.plan import Place
 from garrison.cluster.joining.rename_serve import Renaming
 from garrison.cluster.joining.serve import Joining, JoiningDependencies
-from garrison.cluster.members.own_name_serve import OwnAddressWatch
 from garrison.cluster.members.serve import Membership, MembershipDependencies, store_nodes
+from garrison.cluster.network.placement_load import placement_of
+from garrison.cluster.network.watch_serve import OwnEntryWatch
 from garrison.cluster.status.agent_watch_serve import AgentWatch
 from garrison.cluster.status.old_agents_serve import OldAgents
-from garrison.config.sections.cluster import EVERYWHERE
 from garrison.fabric.engine.conf import replicas
-from garrison.fabric.engine.process_serve import own_member
 from garrison.fabric.peers_client import EnginePeers
 from garrison.node.agent_services import is_cut_off
 from garrison.node.engine_connection import make_link
@@ -87,8 +86,8 @@ def make_membership(node: Node) -> Membership:
 
 async def _use_members(node: Node, wanted: tuple[str, ...]) -> None:
     """Apply a new list of members to the connection, the engine and `etc/ossec.conf`."""
-    own = node.placement.own if node.placement.own in wanted else None
-    node.link.set_members(wanted, own, replicas=replicas(wanted))
+    addresses, own = node.placement.engine_addresses(wanted)
+    node.link.set_members(addresses, own, replicas=replicas(wanted))
     if node.engine is not None and own is not None:
         node.engine.change_members(wanted)
     elif node.engine is not None:
@@ -98,13 +97,11 @@ async def _use_members(node: Node, wanted: tuple[str, ...]) -> None:
     await store_nodes(node.home, wanted)
 
 
-def make_own_name(node: Node) -> OwnAddressWatch | None:
-    """Return None unless this node may become a member and is not one yet."""
-    placement, bind_address = node.placement, node.config.cluster.bind_addr
-    if placement.own is not None or bind_address not in EVERYWHERE or node.is_restricted:
-        return None
-    find = partial(own_member, placement.members, bind_address)
-    return OwnAddressWatch(placement.members, find, node.clock, node.restart)
+def make_own_entry_watch(node: Node) -> OwnEntryWatch:
+    """Return the part that restarts this node as a member when its entry of `<nodes>` appears."""
+    return OwnEntryWatch(
+        node.placement, lambda: placement_of(node.config, node.home, node.entropy), node.clock, node.restart
+    )
 
 
 def make_joining(node: Node) -> Joining:

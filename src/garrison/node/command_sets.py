@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from garrison.cluster.agent_commands import AgentCommands
@@ -17,6 +19,8 @@ from garrison.cluster.keys.identity_commands import IdentityCommands
 from garrison.cluster.keys.rotation_commands import RotationCommands
 from garrison.cluster.leadership_commands import LeadershipCommands
 from garrison.cluster.members.commands import MemberCommands
+from garrison.cluster.network.commands import NetworkCommands
+from garrison.cluster.network.placement_load import Placement
 from garrison.cluster.node_commands import NodeCommands
 from garrison.cluster.recovery.commands import RecoveryCommands
 from garrison.cluster.settings.commands import ConfigCommands
@@ -72,6 +76,7 @@ def make_command_sets(node: Node, deps: CommandDependencies) -> tuple[object, ..
         node.journal,
         DriftCommands(deps, node.pushed, entropy, node.config_reload.unapplied),
         StatusCommands(deps, clock, node.status.report),
+        NetworkCommands(deps, partial(_present_placement, node), node.cluster_keys.credentials.files),
         MemberCommands(deps, node.membership),
         node.recovery,
         RotationCommands(deps, node.cluster_keys, node.restricted_nodes, clock, entropy),
@@ -89,3 +94,10 @@ def make_recovery(node: Node) -> RecoveryCommands:
         lambda: node.api.store if node.api is not None else None,
         may_write=not node.is_restricted,
     )
+
+
+def _present_placement(node: Node) -> Placement:
+    """The members and the node's address may have changed since its start."""
+    placement, members = node.own_entry.placement, node.membership.current()
+    own = placement.own if placement.own in members else None
+    return replace(placement, members=members, own=own, address=node.presence.node_info().address)

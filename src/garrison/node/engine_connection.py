@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 
 from garrison.cluster.keys.cluster_keys import Credentials
-from garrison.cluster.keys.placement_load import Placement
+from garrison.cluster.network.placement_load import Placement
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig, RemoteConfig
 from garrison.fabric.client import EngineLink
@@ -33,7 +33,8 @@ def make_engine(
     settings = EngineSettings(
         cluster_name=cluster.name,
         node_name=cluster.node_name,
-        bind_address=placement.own if cluster.bind_addr == "0.0.0.0" else cluster.bind_addr,
+        bind_address=placement.listens_on,
+        own=placement.own,
         port=cluster.port,
         engine_port=cluster.engine_port,
         members=placement.members,
@@ -49,16 +50,17 @@ def make_link(
 ) -> EngineLink:
     """Return the connection to the engine. A node with an issued identity goes through a gateway."""
     name, is_issued = config.cluster.node_name, credentials.is_issued
+    addresses, own = placement.engine_addresses(placement.members)
     return (GatewayLink if is_issued else EngineLink)(
         name,
-        placement.members,
+        addresses,
         config.cluster.port,
         credentials.files,
         replicas=replicas(placement.members),
         clock=clock,
         entropy=entropy,
         inbox=inbox_of(name) if is_issued else None,
-        own=placement.own,
+        own=own,
     )
 
 

@@ -204,8 +204,7 @@ def _start_stores(node: Node, level: _Level, clock: Clock) -> list[asyncio.Task[
     ]
     if node.gateway is not None:
         tasks.append(level.keep(node.gateway.run, "gateway"))
-    if node.own_name is not None:
-        level.keep(node.own_name.run, "own name")
+    level.keep(node.own_entry.run, "own entry")
     return tasks
 
 
@@ -256,7 +255,7 @@ async def _until_known(node: Node, clock: Clock) -> None:
     began = clock.monotonic()
     deadline = began + READY_WITHIN_S
     while not node.stop.is_set() and clock.monotonic() < deadline:
-        caught_up = (node.registry.caught_up, node.shared.settled, node.drains.settled)
+        caught_up = (node.presence.entered, node.registry.caught_up, node.shared.settled, node.drains.settled)
         has_master = bool(node.link.is_connected() and node.lease.holder())
         if all(each.is_set() for each in caught_up) and has_master:
             return

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from garrison.channel.ports import IntakeReport, joined_reports
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.balance.rate import Rate
+from garrison.cluster.network.own_entry import closed_ipv6_ports
 from garrison.cluster.questions.nodes import OwnStatus, PartStatus, ProcessStatus
 from garrison.cluster.status.commands import disk_space, engine_state
 from garrison.cluster.status.history import History, HistoryReading
@@ -222,9 +223,10 @@ class NodeStatus:
             node.analysis.outputs.reason(),
             *(f"no agents are taken: {reason.value}" for reason in self._closed()),
             f"{waiting} agents wait for admission (garrison.admit_per_s)" if waiting else "",
-            self.refusal(),
+            self.refusal() or node.own_entry.placement.doubt,
             node.joining.problem,
             self._engine_problem(),
+            closed_ipv6_ports(node.config, node.presence.node_info().address),
             node.enrollment.fault() if node.enrollment is not None else "",
             node.membership.fault(),
             node.config_reload.unknown_responses(),
@@ -250,10 +252,17 @@ class NodeStatus:
     def refusal(self) -> str:
         """Return why the cluster rejects this node. For a member with a wrong key, only its own engine knows it."""
         node = self._node
+        if node.own_entry.placement.doubt and self._must_be_member():
+            return node.own_entry.placement.doubt
         if node.engine is None or node.lease.holder() or not (others := node.engine.foreign_members()):
             return node.joining.refusal()
         remedy = "<key> and <name> in <cluster> must be equal on all nodes"
         return f"this node and {', '.join(others)} reject each other: {remedy}"
+
+    def _must_be_member(self) -> bool:
+        """True for a former member, and for a new candidate that finds no cluster."""
+        node = self._node
+        return (node.home.engine / "data").exists() or not (node.lease.holder() or node.registry.has_view)
 
     def _engine_problem(self) -> str:
         if not self._node.link.is_connected():

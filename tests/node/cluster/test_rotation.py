@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from garrison.cluster.keys.cluster_keys import ClusterKeys
-from garrison.cluster.keys.placement_load import Placement
+from garrison.cluster.network.placement_load import Placement
 from garrison.config.home import Home
 from garrison.config.model import ClusterConfig
 from garrison.fabric.identity.certificates import (

@@ -6,6 +6,7 @@ import argparse
 
 from garrison.cli.cluster import config as cluster_config
 from garrison.cli.cluster import dismiss as cluster_dismiss
+from garrison.cli.cluster import doctor as cluster_doctor
 from garrison.cli.cluster import drain as cluster_drain
 from garrison.cli.cluster import drift as cluster_drift
 from garrison.cli.cluster import identities as cluster_identities
@@ -27,6 +28,11 @@ SUBCOMMANDS = {
         "show the state of every node, with the problems first",
         cluster_status.add_arguments,
         cluster_status.run,
+    ),
+    "doctor": Subcommand(
+        "find out why nodes do not reach each other: names, ports, key, versions, clocks",
+        cluster_doctor.add_arguments,
+        cluster_doctor.run,
     ),
     "config": Subcommand(
         "push one configuration to all nodes, and show or restore its versions",

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from garrison.cli.cluster.tables import table
 from garrison.cli.time_text import utc_text
 from garrison.cluster.admission.plan import Reason
-from garrison.cluster.questions.status import ClusterStatus
+from garrison.cluster.questions.status import ClusterStatus, ShownProblem
 from garrison.cluster.roles import quorum
 from garrison.cluster.status.health import NodeView
 from garrison.cluster.status.report import NodeReport
@@ -25,14 +25,21 @@ def status_text(answer: ClusterStatus, *, is_colored: bool = False) -> str:
     view, status = answer.view, answer.exit_status
     title = f"Cluster {view.cluster}" if view.cluster else f"Node {view.asked}, alone"
     lines = [_colored(f"{title}: {WORDS[status]}", COLORS[status], is_colored), _leadership(answer)]
-    for problem in answer.problems:
+    lines += problem_lines(answer.problems, is_colored=is_colored)
+    rows = [_row(node, answer) for node in view.nodes]
+    parts = ["\n".join(lines), table(HEADER, rows), outputs_table(view.nodes)]
+    return "\n\n".join(filter(None, parts))
+
+
+def problem_lines(problems: Sequence[ShownProblem], *, is_colored: bool = False) -> list[str]:
+    """Return two lines for each problem: the fault, and its remedy."""
+    lines = []
+    for problem in problems:
         color = COLORS[2 if problem.severity == "critical" else 1]
         word = _colored(problem.severity.upper().ljust(8), color, is_colored)
         where = f"{problem.node}: " if problem.node else ""
         lines += [f"  {word} {where}{problem.what}", f"           -> {problem.do}"]
-    rows = [_row(node, answer) for node in view.nodes]
-    parts = ["\n".join(lines), table(HEADER, rows), outputs_table(view.nodes)]
-    return "\n\n".join(filter(None, parts))
+    return lines
 
 
 def outputs_table(nodes: Sequence[NodeView]) -> str:

@@ -19,11 +19,11 @@ from garrison.config.settings import MASK, is_secret
 from garrison.config.xml import XmlElement
 
 PLAIN_OPTIONS = frozenset(
-    """address agent_name alert_format allowed-ips bind_addr ciphers config-profile connection crypto_method
-    decoder_dir decoder_exclude decoder_include denied-ips directories executable format group groups host ignore
-    index list local_ip location log_format manager_address name node node_name node_type os profile protocol queue_size
-    rule_dir rule_exclude rule_id rule_include rules_group rules_id server smtp_server ssl_manager_cert
-    ssl_manager_key topic trusted_proxies type white_list""".split()
+    """address advertised_addr agent_name alert_format allowed-ips bind_addr ciphers config-profile connection
+    crypto_method decoder_dir decoder_exclude decoder_include denied-ips directories executable format group
+    groups host ignore index list local_ip location log_format manager_address name node node_name node_type os
+    profile protocol queue_size rule_dir rule_exclude rule_id rule_include rules_group rules_id server
+    smtp_server ssl_manager_cert ssl_manager_key topic trusted_proxies type white_list""".split()
 )
 """Options whose values are names, addresses or paths."""
 

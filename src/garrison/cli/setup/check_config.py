@@ -15,6 +15,7 @@ from typing import Any
 
 from garrison.api.http.settings_load import api_yaml, load_command_rules, load_settings, security_yaml
 from garrison.cluster.control.client import find_home
+from garrison.cluster.network.placement_load import place_by_interfaces
 from garrison.config import agent_conf
 from garrison.config.home import Home
 from garrison.config.load import load_agent, load_kind, load_manager, load_text
@@ -75,7 +76,11 @@ def check_home(home: Home) -> CheckReport:
     """Check `etc/ossec.conf`, the internal options, every `agent.conf` and the API's files of a home folder."""
     try:
         loaded = load_agent(home) if load_kind(home) == "agent" else load_manager(home)
-        warnings = [*loaded.warnings, *_risks(loaded.config, str(home.conf))]
+        warnings = [
+            *loaded.warnings,
+            *_risks(loaded.config, str(home.conf)),
+            *_place_faults(loaded.config, home),
+        ]
         report = CheckReport(len(loaded.files), loaded.options, warnings)
     except ConfigError as error:
         files = [home.conf, home.internal_options, home.local_internal_options]
@@ -95,6 +100,22 @@ def _risks(config: ManagerConfig | AgentConfig, path: str) -> list[Fault]:
     found = f"anybody who reaches port {config.auth.port} can enroll an agent"
     expected = "<use_password>yes</use_password> in <auth>, or a network that only your hosts reach"
     return [Fault(path=path, line=0, found=found, expected=expected, is_warning=True)]
+
+
+def _place_faults(config: ManagerConfig | AgentConfig, home: Home) -> list[Fault]:
+    """Return the faults of `<cluster>` that show on this host. No other node is asked."""
+    if not isinstance(config, ManagerConfig) or not config.cluster.present or config.cluster.disabled:
+        return []
+    try:
+        placement = place_by_interfaces(config.cluster, home)
+    except ConfigError as error:
+        return list(error.faults)
+    if not placement.unanswered:
+        return []
+    found = f"no entry of <nodes> is an address of this host ({placement.address})"
+    expected = "if this node is a member, correct its entry, or behind NAT name it in <advertised_addr>"
+    line = config.cluster.line_of("nodes")
+    return [Fault(path=str(home.conf), line=line, found=found, expected=expected, is_warning=True)]
 
 
 def _check_api(home: Home) -> CheckReport:

@@ -21,7 +21,7 @@ from garrison.cli.backup.restore import print_report
 from garrison.cli.backup.take_over import PASSWORD, take_over
 from garrison.cli.setup.launchers import AGENT_TOOLS, NODE_TOOLS, write_launchers
 from garrison.cluster.control.client import NotRunning
-from garrison.cluster.keys.placement_load import outward_address
+from garrison.cluster.network.host_load import outward_address
 from garrison.config import template
 from garrison.config.home import AGENT_FOLDERS, NODE_FOLDERS, Home
 from garrison.config.load import load_kind
@@ -69,7 +69,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="master (can become the master) or worker (default: %(default)s)",
     )
     node.add_argument(
-        "--bind", default="0.0.0.0", metavar="ADDRESS", help="address to listen on (default: %(default)s)"
+        "--bind", default="0.0.0.0", metavar="ADDRESS", help="address to listen on (default: all)"
+    )
+    parser.add_argument(
+        "--advertise",
+        metavar="ADDRESS",
+        help="address at which other hosts reach this node, such as behind NAT",
     )
     proof = node.add_mutually_exclusive_group(required=True)
     proof.add_argument(
@@ -318,7 +323,7 @@ def _members(arguments: argparse.Namespace) -> tuple[str, ...]:
     nodes = tuple(node.strip() for node in arguments.nodes.split(",") if node.strip())
     if nodes or arguments.node_type != "master":
         return nodes
-    return (outward_address() if arguments.bind in EVERYWHERE else arguments.bind,)
+    return (arguments.advertise or (outward_address() if arguments.bind in EVERYWHERE else arguments.bind),)
 
 
 def _manager_text(arguments: argparse.Namespace, former: FormerConfig) -> str:
@@ -328,6 +333,7 @@ def _manager_text(arguments: argparse.Namespace, former: FormerConfig) -> str:
             node_type=arguments.node_type,
             key=arguments.key,
             bind=arguments.bind,
+            advertised=arguments.advertise,
             cluster_name=arguments.cluster_name,
             nodes=_members(arguments),
             port=arguments.port,
@@ -420,7 +426,7 @@ def _password_lines(home: Home, arguments: argparse.Namespace, config: ManagerCo
 def _write_api(home: Home, arguments: argparse.Namespace) -> None:
     """Write the API's configuration unless it exists."""
     _make_folder(home.root / "api/configuration")
-    hosts = ["0.0.0.0", "::"] if arguments.bind == "0.0.0.0" else [arguments.bind]
+    hosts = list(EVERYWHERE) if arguments.bind in EVERYWHERE else [arguments.bind]
     has_console = arguments.console_port != "off"
     text = API_YAML.format(
         hosts=json.dumps(hosts),
@@ -462,7 +468,8 @@ FIRST_PASSWORDS = "api/configuration/security/first-passwords.txt"
 def _api_lines(home: Home, arguments: argparse.Namespace) -> list[str]:
     if arguments.api_port == "off":
         return []
-    host = "localhost" if arguments.bind == "0.0.0.0" else arguments.bind
+    host = arguments.advertise or ("localhost" if arguments.bind in EVERYWHERE else arguments.bind)
+    host = f"[{host}]" if ":" in host else host
     users = "with the users of the cluster"
     if arguments.node_type == "master":
         users = f"the master writes the first users' passwords to {home.root}/{FIRST_PASSWORDS}"

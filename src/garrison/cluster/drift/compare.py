@@ -33,7 +33,7 @@ MAY_DIFFER: tuple[tuple[re.Pattern[str], str], ...] = tuple(
         (r"cluster/node_name", "each node has its own"),
         (r"cluster/node_type", "candidates and workers"),
         (r"feeds/.*", "one node fetches the feed for all"),
-        (r"cluster/bind_addr", "each node has its own address"),
+        (r"cluster/(?:bind|advertised)_addr", "each node has its own address"),
         (
             r"cluster/(?:key|identity)",
             "an issued identity takes the place of the key; keys themselves must be equal",

@@ -20,7 +20,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
-from garrison.cluster.keys.placement_load import Placement
+from garrison.cluster.network.placement_load import Placement
 from garrison.config.home import Home
 from garrison.fabric.identity.certificates import (
     Authorities,

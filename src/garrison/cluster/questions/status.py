@@ -8,7 +8,7 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from garrison.cluster.journal.changes import JournalEntry
-from garrison.cluster.status.health import ClusterView
+from garrison.cluster.status.health import ClusterView, Problem
 from garrison.cluster.status.history import MAX_MINUTES, ClusterMinutes
 from garrison.cluster.status.report import NodeReport
 from garrison.ground.questions import Document, Question, Via, row
@@ -35,6 +35,11 @@ class ShownProblem(Struct, frozen=True):
     node: str
     what: str
     do: str
+
+    @classmethod
+    def of(cls, problem: Problem) -> ShownProblem:
+        """Return the form of `problem` that tools get."""
+        return cls(problem.severity.name.lower(), problem.node, problem.what, problem.do)
 
 
 class ClusterStatus(Struct, frozen=True):

@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import os
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from functools import partial
 from pathlib import Path
 
 from garrison.cluster import roles as membership
@@ -23,6 +24,7 @@ from garrison.cluster.questions.status import (
 from garrison.cluster.status import health
 from garrison.cluster.status.health import ClusterView, MemberView, NodeView
 from garrison.cluster.status.lost_agents import losses_of, stranded_by
+from garrison.cluster.status.members import member_views
 from garrison.cluster.status.report import NodeReport, shortened
 from garrison.fabric.client import EngineLink
 from garrison.fabric.dispatcher import handler
@@ -108,43 +110,36 @@ class StatusCommands:
     async def _ask(self, node: str) -> tuple[NodeReport | None, float | None]:
         try:
             report = await self._deps.dispatcher.ask(node, ShowOwnReport())
-            return (shortened(report), await self._offset(node)) if report.name == node else (None, None)
+            if report.name != node:
+                return None, None
+            return shortened(report), await clock_offset(
+                partial(self._deps.dispatcher.ask, node), self._clock
+            )
         except (FabricError, Refused):
             return None, None
 
-    async def _offset(self, node: str) -> float:
-        """Return the node's clock minus ours. The fastest of several questions counts, with half of its time for each
-        direction."""
-        probes = []
-        for _ in range(PROBES):
-            before, began = self._clock.now().timestamp(), self._clock.monotonic()
-            reading = await self._deps.dispatcher.ask(node, ReadClock())
-            took = self._clock.monotonic() - began
-            probes.append((took, reading.at - (before + took / 2)))
-        return min(probes)[1]
-
     async def _members(self, node_infos: Sequence[NodeInfo]) -> tuple[MemberView, ...]:
         """Return the configured members, with the state that the engine reports."""
-        addresses = self._deps.members()
-        by_address = {node_info.address: node_info.name for node_info in node_infos if node_info.is_member}
-        down = {node.address: node.name for node in self._deps.known_nodes.absent()}
         try:
             async with asyncio.timeout(REPORT_WITHIN_S):
                 lags = await self._deps.link.replicas_of("agents")
         except (FabricError, TimeoutError):
             lags = {}
-        found = []
-        for address in addresses:
-            node = by_address.get(address, "")
-            found.append(
-                MemberView(
-                    address=address,
-                    node=node or down.get(address, ""),
-                    is_up=bool(node) and lags.get(node, 0) >= 0,
-                    lag=lags.get(node),
-                )
-            )
-        return tuple(found)
+        return member_views(self._deps.members(), node_infos, self._deps.known_nodes.absent(), lags)
+
+
+async def clock_offset(ask: Callable[[ReadClock], Awaitable[ClockReading]], clock: Clock) -> float:
+    """Return the clock of the node behind `ask` minus ours, in seconds.
+
+    The fastest of several questions counts, with half of its time for each direction.
+    """
+    probes = []
+    for _ in range(PROBES):
+        before, began = clock.now().timestamp(), clock.monotonic()
+        reading = await ask(ReadClock())
+        took = clock.monotonic() - began
+        probes.append((took, reading.at - (before + took / 2)))
+    return min(probes)[1]
 
 
 def status_answer(view: ClusterView, statuses: Iterable[AgentStatus], known: int, at: float) -> ClusterStatus:
@@ -164,7 +159,7 @@ def status_answer(view: ClusterView, statuses: Iterable[AgentStatus], known: int
         at=at,
         view=view,
         agents=AgentsByNode(known, states),
-        problems=[ShownProblem(each.severity.name.lower(), each.node, each.what, each.do) for each in found],
+        problems=[ShownProblem.of(problem) for problem in found],
         exit_status=health.exit_status(found),
     )
 

@@ -7,7 +7,7 @@ operator must act, 2 the cluster cannot work. A fault of one node is only a warn
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum
 
@@ -20,6 +20,7 @@ from garrison.cluster.status.lost_agents import (
     StrandedAgents,
 )
 from garrison.cluster.status.report import NodeReport
+from garrison.config.sections.checks import is_address, is_loopback
 
 LOW_DISK_SHARE = 0.10
 """Free share of a disk below which a warning is shown. Halved, less time is left to act; doubled, large disks warn
@@ -112,6 +113,7 @@ def problems(view: ClusterView) -> list[Problem]:
             found += _node_problems(node, view)
     found += map(_stranded_problem, view.stranded)
     found += _difference_problems(view.nodes)
+    found += _address_problems(view.nodes)
     found += _enrollment_problems(view.nodes)
     found.sort(key=lambda problem: (-problem.severity, problem.node, problem.what))
     return sorted([*fall, *found], key=lambda problem: -problem.severity)
@@ -157,11 +159,13 @@ def _cluster_problems(view: ClusterView) -> Iterator[Problem]:
         yield _critical(
             view.asked,
             "it reaches no engine member",
-            "look at the network, and at logs/engine.log of the members",
+            "garrison cluster doctor names the cause",
         )
     elif view.engine == "no majority":
         yield _critical(
-            "", "the engine has no majority: nothing can be changed", "start the members that are down"
+            "",
+            "the engine has no majority: nothing can be changed",
+            "start the members that are down; if they run, see garrison cluster doctor",
         )
     if view.master is None:
         yield _critical(
@@ -182,7 +186,9 @@ def _member_problems(view: ClusterView) -> Iterator[Problem]:
     for member in down:
         name = member.node or member.address
         what = f"the engine member at {member.address} is down: {_risk(left)}"
-        yield (_critical if left < 0 else _warning)(name, what, "start it, or replace it")
+        yield (_critical if left < 0 else _warning)(
+            name, what, "start it, or replace it; if it runs, see garrison cluster doctor"
+        )
     for member in view.members:
         if member.is_up and member.lag is not None and member.lag > MAX_LAG:
             do = "wait; if it does not shrink, look at its disk and network"
@@ -210,7 +216,7 @@ def _node_problems(node: NodeView, view: ClusterView) -> Iterator[Problem]:
         what, _, do = report.closed.partition(": ")
         yield _warning(node.name, f"it takes no agents: {what}", do or "see its ossec.log")
     if report.engine != "connected" and (report.name, report.engine) != (view.asked, view.engine):
-        yield _warning(node.name, f"its engine: {report.engine}", "look at its network and logs/engine.log")
+        yield _warning(node.name, f"its engine: {report.engine}", "garrison cluster doctor names the cause")
     for place, free, size in (
         ("logs/", report.logs_free, report.logs_size),
         ("queue/engine/", report.engine_free, report.engine_size),
@@ -251,6 +257,17 @@ def _difference_problems(nodes: Iterable[NodeView]) -> Iterator[Problem]:
                 f"it uses {report.rules} rules, most nodes use {usual_rules}",
                 "see its ossec.log",
             )
+
+
+def _address_problems(nodes: Sequence[NodeView]) -> Iterator[Problem]:
+    """A loopback address is right only while all nodes share one host."""
+    if any(is_address(node.address) and not is_loopback(node.address) for node in nodes):
+        for node in nodes:
+            if is_loopback(node.address) and not node.is_down:
+                what = f"it announces {node.address}, where no other host reaches it"
+                yield _warning(
+                    node.name, what, "correct <nodes>, <bind_addr> or <advertised_addr> in its <cluster>"
+                )
 
 
 def _enrollment_problems(nodes: Iterable[NodeView]) -> Iterator[Problem]:

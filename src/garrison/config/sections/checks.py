@@ -27,6 +27,11 @@ def is_address(text: str) -> bool:
     return not percent or ":" in address
 
 
+def is_loopback(text: str) -> bool:
+    """True for an address that reaches no other host; False for every name."""
+    return is_address(text) and ipaddress.ip_address(text).is_loopback
+
+
 def is_network(text: str) -> bool:
     """True for an address, or a network with its bits or mask."""
     if "%" in text:

@@ -56,9 +56,11 @@ def read_cluster(sections: list[Section], faults: Faults) -> ClusterConfig:
         port=_port(section, "port", default.port),
         engine_port=_port(section, "engine_port", default.engine_port),
         bind_addr=section.text("bind_addr", default.bind_addr, _check_address),
+        advertised_addr=section.text("advertised_addr", default.advertised_addr, _check_advertised),
         hidden=section.flag("hidden", default.hidden),
         engine_path=section.text("engine_path", default.engine_path, _check_engine_path),
         balance=_balance(section.only("balance")),
+        lines=tuple((element.name, element.line) for element in (section.element, *section.element.children)),
     )
     _warn_old_options(section)
     section.finish()
@@ -163,7 +165,7 @@ def _port(section: Section, name: str, default: int) -> int:
 def _nodes(section: Section, elements: list[XmlElement], config: ClusterConfig) -> tuple[str, ...]:
     """The engine members. On a master, a reserved word such as `localhost` stands for this node."""
     faults, is_master = section.faults, config.node_type == "master"
-    own = OWN_NODE if config.bind_addr in EVERYWHERE else config.bind_addr
+    own = config.advertised_addr or (OWN_NODE if config.bind_addr in EVERYWHERE else config.bind_addr)
     reserved = [element for element in elements if element.text in RESERVED_NODES]
     _check_nodes(faults, [element for element in elements if element not in reserved])
     if not is_master and len(reserved) == len(elements):
@@ -246,3 +248,8 @@ def _check_identity(text: str) -> str | None:
 
 def _check_address(text: str) -> str | None:
     return None if is_host(text) else "an address of this host, or 0.0.0.0 for all of them"
+
+
+def _check_advertised(text: str) -> str | None:
+    is_valid = is_host(text) and text not in (*RESERVED_NODES, *EVERYWHERE)
+    return None if is_valid else "the address or the name at which other hosts reach this node"

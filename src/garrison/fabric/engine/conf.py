@@ -65,6 +65,9 @@ class EngineSettings:
     cluster_name: str
     node_name: str
     bind_address: str
+    """0.0.0.0 stands for all addresses, those of IPv6 too."""
+    own: str
+    """This member's entry of `members`."""
     port: int
     engine_port: int
     members: tuple[str, ...]
@@ -245,13 +248,14 @@ jetstream {{
 
 
 def _routes(settings: EngineSettings, files: IdentityFiles) -> str:
-    others = [member for member in settings.members if member != settings.bind_address]
+    others = [member for member in settings.members if member != settings.own]
     routes = "\n".join(f"    {_text('tls://' + host_port(host, settings.engine_port))}" for host in others)
     return f"""\
 # Members connect to each other here (<engine_port>); both sides are verified.
 cluster {{
   name: {_text(escape(settings.cluster_name))}
   listen: {_text(host_port(settings.bind_address, settings.engine_port))}
+  advertise: {_text(host_port(settings.own, settings.engine_port))}
   no_advertise: true
   routes: [
 {routes}

@@ -93,28 +93,6 @@ def find_binary(configured: str | None = None) -> Path:
     raise ConfigError([Fault(path="<cluster><engine_path>", line=0, found=found_text, expected=expected)])
 
 
-def own_member(members: tuple[str, ...], bind_address: str) -> str | None:
-    """The member that is this machine; None when there is none.
-
-    This is a member equal to `bind_address`, or else the first one whose address a local socket can use.
-    """
-    if bind_address in members:
-        return bind_address
-    for member in members:
-        try:
-            found = socket.getaddrinfo(member, 0, type=socket.SOCK_DGRAM)
-        except OSError:
-            continue
-        for family, kind, protocol, _, address in found:
-            with socket.socket(family, kind, protocol) as probe:
-                try:
-                    probe.bind(address)
-                except OSError:
-                    continue
-                return member
-    return None
-
-
 class Engine:
     """One supervised engine member."""
 

@@ -1,0 +1,132 @@
+"""`garrison cluster doctor`: checks names, ports, keys, versions and clocks between all nodes, and names each remedy."""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import sys
+from collections.abc import Sequence
+
+from garrison.cli.cluster.status_text import problem_lines
+from garrison.cli.cluster.tables import table
+from garrison.cluster.control.client import find_home, print_json
+from garrison.cluster.network.doctor_client import examine, probe_balancer
+from garrison.cluster.network.findings import BalancerProbe, Examination, balancer_findings, findings
+from garrison.cluster.network.placement_load import placement_of
+from garrison.cluster.questions.status import ShownProblem
+from garrison.cluster.status.health import exit_status
+from garrison.config.home import Home
+from garrison.config.load import load_manager
+from garrison.config.sections.checks import is_host
+from garrison.fabric.engine.probe_client import Reach
+from garrison.ground.clock import SystemClock
+from garrison.ground.entropy import SystemEntropy
+from garrison.ground.errors import GarrisonError
+
+BROKEN = 2
+
+EPILOG = """\
+It runs on a node's host and reads etc/ossec.conf; the node and the cluster need not run.
+exit status: 0 nothing found; 1 an operator should act; 2 a node cannot take part in the cluster
+"""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the options of `garrison cluster doctor`."""
+    parser.epilog = EPILOG
+    parser.add_argument("--home", help="the node's home folder (default: GARRISON_HOME)")
+    parser.add_argument(
+        "--through",
+        type=_balancer,
+        metavar="ADDRESS[:PORT]",
+        help="also show which nodes a balancer reaches (default port: this node's port for agents)",
+    )
+    parser.add_argument("--json", action="store_true", help="print all data as JSON")
+
+
+def _balancer(text: str) -> tuple[str, int | None]:
+    if is_host(bare := text.strip("[]")):
+        return bare, None
+    host, _, port = text.rpartition(":")
+    if not is_host(host.strip("[]")) or not (port.isascii() and port.isdigit() and 0 < int(port) < 65536):
+        raise argparse.ArgumentTypeError(f"{text!r} is not an address or a name, with or without :PORT")
+    return host.strip("[]"), int(port)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Print the paths and the findings; return the severity of the worst one."""
+    home, entropy = Home(find_home(options.home)), SystemEntropy()
+    try:
+        config = load_manager(home).config
+        if not config.cluster.present or config.cluster.disabled:
+            print(f"This node runs alone: {home.conf} has no <cluster>, or it is disabled.", file=sys.stderr)
+            return BROKEN
+        placement = placement_of(config, home, entropy)
+        examination = asyncio.run(examine(config, placement, SystemClock(), entropy))
+    except GarrisonError as error:
+        print(error, file=sys.stderr)
+        return BROKEN
+    problems, probes = findings(examination), list[BalancerProbe]()
+    if options.through is not None:
+        (host, port), live = options.through, examination.live_nodes()
+        port = port or next((remote.port for remote in config.remotes if remote.connection == "secure"), 1514)
+        probes = asyncio.run(probe_balancer(host, port, config.auth.port, placement.key, len(live)))
+        problems += balancer_findings(host, probes, live)
+    problems.sort(key=lambda problem: -problem.severity)
+    shown = [ShownProblem.of(problem) for problem in problems]
+    if options.json:
+        print_json({"findings": shown, "examination": examination, "balancer": probes})
+    else:
+        verdict = "\n".join(["Findings:", *problem_lines(shown)]) if shown else "Nothing is wrong."
+        parts = [_nodes_table(examination), _paths_table(examination), _balancer_table(probes), verdict]
+        print("\n\n".join(filter(None, parts)))
+    return exit_status(problems)
+
+
+def _nodes_table(examination: Examination) -> str:
+    rows = [
+        [
+            survey.node,
+            survey.address,
+            "no" if survey.own is None else "yes",
+            survey.version,
+            f"{offset_s * 1000:+.0f} ms"
+            if (offset_s := examination.offsets_s.get(survey.node)) is not None
+            else "-",
+        ]
+        for survey in examination.views()
+    ]
+    return table(["node", "address", "member", "version", "clock"], rows)
+
+
+def _paths_table(examination: Examination) -> str:
+    rows = [
+        [
+            survey.node,
+            path.target if path.target == path.probe.address else f"{path.target} ({path.probe.address})",
+            str(path.probe.port),
+            path.use.value,
+            f"{path.probe.round_trip_s * 1000:.1f} ms" if path.probe.round_trip_s else "-",
+            f"{path.probe.node} answers"
+            if path.probe.node and path.probe.reach is Reach.ANSWERS
+            else path.probe.reach.value,
+        ]
+        for survey in examination.views()
+        for path in sorted(survey.paths, key=lambda path: (path.target, path.probe.address, path.probe.port))
+    ]
+    return table(["from", "to", "port", "for", "round-trip", "result"], rows) if rows else ""
+
+
+def _balancer_table(probes: Sequence[BalancerProbe]) -> str:
+    rows = [
+        [probe.agent_port.address, outcome, str(count)]
+        for probe in probes
+        for outcome, count in (
+            *sorted(probe.reached.items()),
+            ("(no name)", probe.unnamed),
+            ("(no answer)", probe.silent),
+            ("(closed)", probe.closed),
+        )
+        if count
+    ]
+    return table(["through", "reached", "connections"], rows) if rows else ""

@@ -1,0 +1,77 @@
+"""Probes the ports of all other nodes from this host. All calls block, for about ten seconds at most."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from garrison.cluster.network.host_load import in_parallel, resolve, view_host
+from garrison.cluster.network.own_entry import closed_ipv6_ports
+from garrison.cluster.network.placement_load import Placement
+from garrison.cluster.network.survey import Path, PortUse, Survey
+from garrison.config.model import ManagerConfig
+from garrison.config.sections.cluster import EVERYWHERE
+from garrison.fabric.engine.probe_client import PortProbe, Prober, try_port
+from garrison.fabric.identity.node_info import NodeInfo
+from garrison.ground import version
+
+_Port = tuple[str, PortUse, int]
+
+
+def survey_members(config: ManagerConfig, placement: Placement, prober: Prober) -> Survey:
+    """Return this node's survey with the ports of the other members. Only a member needs their `<engine_port>`."""
+    cluster = placement.cluster
+    others = [entry for entry in placement.members if entry != placement.own]
+    ports = [(entry, PortUse.NODES, cluster.port) for entry in others]
+    if placement.own is not None:
+        ports += [(entry, PortUse.MEMBERS, cluster.engine_port) for entry in others]
+    resolved = in_parallel(resolve, others)
+    faults = (placement.doubt, closed_ipv6_ports(config, placement.address), _narrow_bind(placement))
+    return Survey(
+        node=cluster.node_name,
+        version=version.GARRISON,
+        protocol=version.NODE_PROTOCOL,
+        address=placement.address,
+        own=placement.own,
+        members=placement.members,
+        resolved=resolved,
+        paths=_probe(ports, resolved, prober),
+        faults=[fault for fault in faults if fault],
+    )
+
+
+def with_agent_ports(
+    survey: Survey, live: Sequence[NodeInfo], absent: Sequence[NodeInfo], prober: Prober
+) -> Survey:
+    """Return the survey with these nodes, and with the ports for agents of the live ones that take agents now.
+
+    A node that could not enter the list of nodes yet has not opened these ports.
+    """
+    others = [node for node in live if node.name != survey.node and node.refreshed_at and not node.closed]
+    ports = [(node.address, PortUse.AGENTS, node.agent_port) for node in others if node.serves_agents]
+    ports += [(node.address, PortUse.ENROLLMENT, node.enroll_port) for node in others if node.can_enroll]
+    resolved = {**in_parallel(resolve, (node.address for node in others)), **survey.resolved}
+    paths = [*survey.paths, *_probe(ports, resolved, prober)]
+    return replace(survey, resolved=resolved, paths=paths, live=live, absent=absent)
+
+
+def _probe(ports: Sequence[_Port], resolved: Mapping[str, Sequence[str]], prober: Prober) -> list[Path]:
+    def probe_one(place: tuple[_Port, str]) -> PortProbe:
+        (_, use, port), address = place
+        if use in (PortUse.AGENTS, PortUse.ENROLLMENT):
+            return try_port(address, port)
+        return prober.ask_engine(address, port, with_pings=use is PortUse.NODES)
+
+    probes = in_parallel(probe_one, [(port, address) for port in ports for address in resolved[port[0]]])
+    return [Path(target, use, probe) for ((target, use, _), _), probe in probes.items()]
+
+
+def _narrow_bind(placement: Placement) -> str:
+    """Return the fault of a member that listens on a name of loopback, which no worker on another host reaches."""
+    bind = placement.listens_on
+    if placement.own is None or bind in EVERYWHERE:
+        return ""
+    view = view_host([bind])
+    if not view.is_loopback(bind) or bind in view.resolved[bind]:
+        return ""
+    return f"<bind_addr> {bind} is {view.resolved[bind][0]} here, which no other host reaches: write 0.0.0.0"
