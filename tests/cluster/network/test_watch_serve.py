@@ -13,7 +13,13 @@ from tests.support.clock import FakeClock
 from tests.support.wait import until
 
 IN_DOUBT = Placement(
-    key="", cluster=ClusterConfig(), members=("m1",), own=None, address="192.0.2.1", unanswered=("m1",), is_final=False
+    key="",
+    cluster=ClusterConfig(),
+    members=("m1",),
+    own=None,
+    address="192.0.2.1",
+    unanswered=("m1",),
+    is_final=False,
 )
 CLEAR = replace(IN_DOUBT, unanswered=(), is_final=True)
 

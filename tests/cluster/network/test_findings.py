@@ -1,0 +1,54 @@
+"""Findings of the doctor that one machine cannot stage: other clocks, other versions and distant members."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from garrison.cluster.network.findings import Examination, findings
+from garrison.cluster.network.survey import Path, PortUse, Survey
+from garrison.fabric.engine.probe_client import PortProbe, Reach
+
+OWN = Survey(
+    node="m1", version="0.4.0", protocol=5, address="192.0.2.1", own="192.0.2.1",
+    members=("192.0.2.1", "m2.example.org", "192.0.2.3"), resolved={}, paths=(),
+)  # fmt: skip
+OTHER = replace(OWN, node="m2", address="m2.example.org", own="m2.example.org")
+
+
+def texts(own: Survey = OWN, other: Survey = OTHER, offset_s: float = 0.0) -> list[str]:
+    examination = Examination(own=own, surveys=(OWN, other), offsets_s={"m2": offset_s})
+    return [f"{problem.severity.name} {problem.node}: {problem.what}" for problem in findings(examination)]
+
+
+def path(address: str, reach: Reach = Reach.ANSWERS, round_trip_s: float = 0.001, node: str = "") -> Path:
+    probe = PortProbe(address=address, port=1516, reach=reach, round_trip_s=round_trip_s, node=node)
+    return Path("m2.example.org", PortUse.NODES, probe)
+
+
+def test_equal_nodes_give_no_finding() -> None:
+    assert texts(offset_s=0.2) == []
+
+
+def test_a_wrong_clock_is_named() -> None:
+    assert texts(offset_s=-90) == ["WARNING m2: its clock is 90.0 s behind this host's"]
+
+
+def test_another_version_is_critical_only_when_the_nodes_cannot_talk() -> None:
+    what = "m2: it runs version 0.1.0, and m1 has 0.4.0"
+    assert texts(other=replace(OTHER, version="0.1.0", protocol=4)) == [f"WARNING {what}"]
+    assert texts(other=replace(OTHER, version="0.1.0", protocol=1)) == [f"CRITICAL {what}"]
+
+
+def test_a_distant_member_is_named() -> None:
+    own = replace(OWN, paths=[path("192.0.2.2", round_trip_s=0.4)])
+    assert texts(own) == ["WARNING m1: a round trip to the member m2.example.org takes 400 ms"]
+
+
+def test_a_silent_address_of_a_working_name_is_only_a_warning() -> None:
+    own = replace(OWN, paths=[path("192.0.2.9", Reach.SILENT), path("192.0.2.2")])
+    assert texts(own) == ["WARNING m1: packets to m2.example.org (192.0.2.9) port 1516 get no answer"]
+
+
+def test_two_members_with_one_name_are_named() -> None:
+    own = replace(OWN, paths=[path("192.0.2.2", node="m1")])
+    assert texts(own) == ["CRITICAL m1: 192.0.2.1 and m2.example.org under <nodes> all answer as m1"]
