@@ -183,9 +183,6 @@ class SessionDriver:
                 return self.admission.bind(peer, agent)
             case effects_of.AdmitAgent():
                 self.admission.greet(peer, effect)
-            case effects_of.ChannelLogLine(level=level, text=text):
-                self.dropped["invalid_events"] += isinstance(effect, effects_of.InvalidEvent)
-                self.log_line(peer.source, level, text)
             case effects_of.Close():
                 peer.close()
             case _:
@@ -203,6 +200,9 @@ class SessionDriver:
                 self._agent_ended(peer, agent)
             case effects_of.ReleasedElsewhere():
                 self.handover.forget(peer)
+            case effects_of.ChannelLogLine(level=level, text=text):
+                self.dropped["invalid_events"] += isinstance(effect, effects_of.InvalidEvent)
+                self.log_line(peer.source, level, text)
             case effects_of.DatagramsRefused(count=count):
                 self.dropped["refused_datagrams"] += count
             case effects_of.RefusedVersion(agent=agent, code=code):

@@ -46,6 +46,7 @@ async def moves_between(nodes: Cluster, agent: Agent) -> None:
         wanted = (node, "active")
         await asyncio.to_thread(nodes.wait, lambda wanted=wanted: place_of(nodes, agent.id) == wanted)
         if node == "m1":
+            assert await open_ones[0].ended()  # the worker first asks whether the agent answers there
             stock.close()
     for stock in open_ones:
         stock.close()
