@@ -14,6 +14,8 @@
 from __future__ import annotations
 
 import contextlib
+import ipaddress
+import itertools
 import os
 import re
 import signal
@@ -34,6 +36,9 @@ KEY = "0123456789abcdef0123456789abcdef"
 GARRISON = (sys.executable, "-m", "garrison.cli.main")
 POLL_S = 0.25
 NGINX_STREAM_MODULE = "/usr/lib/nginx/modules/ngx_stream_module.so"
+
+_attackers = itertools.cycle(ipaddress.ip_network("198.51.100.0/24").hosts())
+"""The starter rule alerts once for each source address."""
 
 
 @dataclass
@@ -155,7 +160,9 @@ class Host:
     def write_attack(self) -> str:
         """Append a line that raises an alert to the agent's log, and return the mark for `has_alert`."""
         mark = f"user{time.monotonic_ns()}"
-        line = f"Jan  5 10:00:00 {self.name} sshd[77]: Invalid user {mark} from 198.51.100.7 port 4711\n"
+        line = (
+            f"Jan  5 10:00:00 {self.name} sshd[77]: Invalid user {mark} from {next(_attackers)} port 4711\n"
+        )
         with (self.home / "auth.log").open("a") as file:
             file.write(line)
         return mark
