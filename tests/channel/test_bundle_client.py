@@ -86,6 +86,20 @@ def test_a_slow_transfer_goes_on_and_is_not_repeated_by_a_late_keepalive() -> No
     asyncio.run(play())
 
 
+def test_an_agent_that_lost_the_end_of_a_slow_transfer_gets_it_at_its_first_keepalive() -> None:
+    async def play() -> None:
+        transfers, lost, returned = BundleTransfers(FakeClock()), Peer(20), Peer(10_000)
+        pushing = start(transfers.push(lost, "001", BUNDLE), name="push")  # type: ignore[arg-type]
+        await until(lambda: len(lost.sent) == 20)
+        lost.take(10_000)
+        assert await pushing
+        returned.session.messages.bundle_part = BUNDLE.md5, 9000
+        assert await transfers.push(returned, "001", BUNDLE)  # type: ignore[arg-type]
+        assert pushed(returned) == DATA[9000:]
+
+    asyncio.run(play())
+
+
 def test_transfers_without_progress_end_and_the_status_names_the_agent(
     caplog: pytest.LogCaptureFixture,
 ) -> None:

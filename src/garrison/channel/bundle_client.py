@@ -89,7 +89,7 @@ class BundleTransfers:
         attempts = self._attempts.get(identity)
         if attempts is None or attempts.md5 != bundle.md5:
             attempts = self._attempts[identity] = _Attempts(bundle.md5)
-        if attempts.may_be_under_way:
+        if attempts.may_be_under_way and peer.session.messages.bundle_part is None:  # else its end was lost
             attempts.may_be_under_way, peer.transfer = False, None
             return True
         attempts.count += 1

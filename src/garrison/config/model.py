@@ -314,7 +314,6 @@ class InternalOptions:
     remoted_response_timeout_s: int = 60
     remoted_shared_reload_s: int = 10
     remoted_send_buffer_size: int = 131072
-    remoted_send_timeout_to_retry_s: int = 1
     remoted_tcp_keepidle_s: int = 30
     remoted_tcp_keepintvl_s: int = 10
     remoted_tcp_keepcnt: int = 3

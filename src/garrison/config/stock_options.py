@@ -19,7 +19,7 @@ logcollector reload_interval=64 reload_delay=1000 exclude_files_interval=86400 s
 monitord rotate_log=1 compress=1 keep_log_days=31 day_wait=10 size_rotate=512 daily_rotations=12 sign=1 monitor_agents=1
 remoted comp_average_printout=19999 recv_counter_flush=128 buffer_relax=1 merge_shared=1 pass_empty_keyfile=1
 remoted receive_chunk=4096 send_chunk=4096 recv_timeout=1 rlimit_nofile=458752 sender_pool=8 worker_pool=4
-remoted keyupdate_interval=10 state_interval=5 disk_storage=0 control_msg_queue_size=16384
+remoted keyupdate_interval=10 state_interval=5 disk_storage=0 control_msg_queue_size=16384 send_timeout_to_retry=1
 rootcheck sleep=50
 syscheck debug=0 rt_delay=5 default_max_depth=256 symlink_scan_interval=600 file_max_size=1073741824 max_audit_entries=256
 wazuh_db worker_pool_size=8 commit_time_min=10 commit_time_max=60 open_db_limit=64

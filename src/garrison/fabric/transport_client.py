@@ -19,6 +19,10 @@ class AllAddressesTransport(TcpTransport):
     def __init__(self) -> None:
         super().__init__()  # type: ignore[no-untyped-call]
 
+    def __bool__(self) -> bool:
+        """Always true, because nats-py replaces a false transport, and its own is false until it is connected."""
+        return True
+
     async def connect(self, uri: ParseResult, buffer_size: int, connect_timeout: int) -> None:
         assert uri.hostname and uri.port
         async with asyncio.timeout(connect_timeout):

@@ -132,8 +132,14 @@ async def open_stream(
     return await _race(await resolve(host, port), attempt, lambda streams: streams[1].transport.abort())
 
 
-def open_blocking_socket(address: tuple[str, int], timeout_s: float | None, *_: object) -> socket.socket:
-    """As `socket.create_connection` without a source address, for code that has no event loop."""
+def open_blocking_socket(
+    address: tuple[str, int], timeout: object = None, *_: object, **__: object
+) -> socket.socket:
+    """As `socket.create_connection` without a source address, for code that has no event loop.
+
+    `timeout` is in seconds. Libraries pass None or a marker of their own for no limit.
+    """
+    timeout_s = timeout if isinstance(timeout, int | float) else None
     with ThreadPoolExecutor(1) as thread:  # the caller's thread may run a loop
         opened = thread.submit(asyncio.run, asyncio.wait_for(open_socket(*address), timeout_s)).result()
     opened.settimeout(timeout_s)

@@ -11,10 +11,13 @@ from __future__ import annotations
 import json
 import logging
 import resource
+import socket
 import sys
 from functools import cache
 from importlib.util import find_spec
 from typing import TYPE_CHECKING
+
+from garrison.ground.connect import open_blocking_socket
 
 if TYPE_CHECKING:
     from apprise import Apprise
@@ -26,7 +29,10 @@ MAX_MEMORY_BYTES = 400 << 20
 @cache
 def _service(url: str) -> Apprise:
     from apprise import Apprise, AppriseAsset
+    from urllib3.util import connection
 
+    # Both wait for one address after the other, and neither has an option for it.
+    connection.create_connection = socket.create_connection = open_blocking_socket  # type: ignore[assignment]
     asset = AppriseAsset(app_id="Garrison", app_desc="Garrison", async_mode=False, http_redirects=False)
     return Apprise(url, asset=asset)
 
