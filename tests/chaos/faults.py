@@ -4,14 +4,22 @@ from __future__ import annotations
 
 import os
 import random
+import shutil
 import signal
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from pathlib import Path
 
-from tests.chaos.stage import Machine, Stage
+from tests.chaos.stage import SETTLE_S, Machine, Stage
 from tests.network.hosts import end
+from tests.network.site import NGINX_STREAM_MODULE
+
+SILENT_S = 25
+"""How long a host stays off or frozen. An agent that does not leave it shows as a line that is this late."""
+LARGE_FILE_BYTES = 4_000_000
+"""The file that fills the link between the sites. A plain copy takes 16 s."""
 
 
 @dataclass
@@ -36,8 +44,28 @@ def _master(stage: Stage) -> Machine:
 
 
 def _worker(stage: Stage) -> Machine:
+    """Return the worker with the most agents."""
     master = _master(stage).name
-    return next(node for name, node in stage.nodes.items() if name != master)
+    workers = [node for name, node in stage.nodes.items() if name != master]
+    return max(workers, key=lambda node: len(stage.served_by(node.name)))
+
+
+def _bring_agent(stage: Stage, course: FaultRecord, node: Machine, settle_s: float = SETTLE_S) -> Machine:
+    """Return the agent whose first server is this node, once it is connected there. The fault begins after that."""
+    agent = list(stage.agents.values())[list(stage.nodes).index(node.name) % len(stage.agents)]
+    if agent.name not in stage.served_by(node.name):
+        # An agent begins anew with the first server of its list.
+        end(agent.process)  # type: ignore[arg-type]
+        agent.start()
+        stage.until(lambda: agent.name in stage.served_by(node.name), 90, f"{agent.name} on {node.name}")
+        time.sleep(settle_s)
+        course.began = time.time()
+    return agent
+
+
+def _note_agents(stage: Stage, course: FaultRecord, node: Machine) -> None:
+    served = ", ".join(sorted(stage.served_by(node.name)))
+    course.notes.append(f"{node.name} served {served}" if served else f"FAULT: {node.name} served no agent")
 
 
 def _kill(stage: Stage, course: FaultRecord, node: Machine) -> None:
@@ -55,6 +83,7 @@ def kill_master(stage: Stage, course: FaultRecord) -> None:
 
 def kill_worker(stage: Stage, course: FaultRecord) -> None:
     node = _worker(stage)
+    _bring_agent(stage, course, node)
     _kill(stage, course, node)
     time.sleep(8)
     node.start()
@@ -81,16 +110,40 @@ def freeze_master(stage: Stage, course: FaultRecord) -> None:
         node.signal(signal.SIGCONT)
 
 
+def switch_off_master(stage: Stage, course: FaultRecord) -> None:
+    _switch_off(stage, course, _master(stage))
+
+
+def switch_off_worker(stage: Stage, course: FaultRecord) -> None:
+    _switch_off(stage, course, _worker(stage))
+
+
+def _switch_off(stage: Stage, course: FaultRecord, node: Machine) -> None:
+    """End the node and its engine so that no peer gets a reset. This excuses no lost line."""
+    _bring_agent(stage, course, node)
+    _note_agents(stage, course, node)
+    stage.host_of(node).switch_off()
+    time.sleep(SILENT_S)
+    stage.site.network.cable(node.name, is_in=True)
+    node.start()
+
+
+def freeze_worker(stage: Stage, course: FaultRecord) -> None:
+    """Freeze a worker and its engine. Its kernel still accepts the connections of a balancer."""
+    node = _worker(stage)
+    _note_agents(stage, course, node)
+    host = stage.host_of(node)
+    host.freeze()
+    try:
+        time.sleep(SILENT_S)
+    finally:
+        host.thaw()
+
+
 def cut_off_master(stage: Stage, course: FaultRecord) -> None:
     """Cut off the master and one agent. The minority must refuse writes, and the majority must elect a master."""
     node = _master(stage)
-    agent = list(stage.agents.values())[list(stage.nodes).index(node.name) % len(stage.agents)]
-    if agent.name not in stage.served_by(node.name):
-        # An agent begins anew with the first server of its list.
-        end(agent.process)  # type: ignore[arg-type]
-        agent.start()
-        stage.until(lambda: agent.name in stage.served_by(node.name), 90, f"{agent.name} on {node.name}")
-        course.began = time.time()
+    agent = _bring_agent(stage, course, node, settle_s=0.0)
     alone = [node.name, agent.name]
     course.notes.append(f"cut off: {', '.join(alone)}")
     with cut(stage, *alone):
@@ -134,6 +187,29 @@ def _impair(stage: Stage, course: FaultRecord, delay_s: float, share: float) -> 
         stage.hosts.repair(name)  # type: ignore[union-attr]
 
 
+def distant_worker(stage: Stage, course: FaultRecord) -> None:
+    """Put a worker behind 50 ms (round trip) and 2 Mbit/s, until a large file of the master has arrived there."""
+    master, node, network = _master(stage), _worker(stage), stage.site.network
+    _bring_agent(stage, course, node)
+    network.impair(node.name, 0.025, 0.0, by_relay=True)
+    try:
+        network.limit_rate(node.name, "2mbit", both_ways=True)
+        course.began = time.time()
+        content, path = os.urandom(LARGE_FILE_BYTES), "etc/lists/large.bin"
+        (master.home / path).parent.mkdir(exist_ok=True)
+        (master.home / "incoming").write_bytes(content)
+        (master.home / "incoming").rename(master.home / path)
+        stage.until((node.home / path).exists, 120, f"the large file on {node.name}")
+        course.notes.append(
+            f"{len(content):,} bytes reached {node.name} in {time.time() - course.began:.1f} s"
+        )
+        if (node.home / path).read_bytes() != content:
+            course.notes.append("FAULT: the large file arrived with other content")
+    finally:
+        network.lift_rate_limit(node.name)
+        network.repair(node.name)
+
+
 def flap(stage: Stage, course: FaultRecord) -> None:
     name, dice = _worker(stage).name, random.Random(1)
     for _ in range(5):
@@ -157,15 +233,21 @@ def skew(stage: Stage, course: FaultRecord) -> None:
     raise AssertionError("never done: see why_not")
 
 
+BALANCERS = {"a frozen worker behind nginx": "nginx", "a frozen worker behind HAProxy": "haproxy"}
+"""The faults during which the agents know only a balancer, and its program."""
 FAULTS: dict[str, Fault] = {
     "kill -9 of the master": kill_master,
     "kill -9 of a worker": kill_worker,
     "kill -9 of the master's engine": kill_engine,
     "kill -9 of an agent": kill_agent,
+    "the master's host switched off": switch_off_master,
+    "a worker's host switched off": switch_off_worker,
     "SIGSTOP of the master, 12 s": freeze_master,
+    **dict.fromkeys(BALANCERS, freeze_worker),
     "the master cut off, with an agent": cut_off_master,
     "200 ms delay (round trip) at the master": delay,
     "5 % loss at the master": loss,
+    "50 ms and 2 Mbit/s between sites": distant_worker,
     "a worker's link flaps": flap,
     "a full disk": full_disk,
     "clock skew": skew,
@@ -177,7 +259,16 @@ SHORT = (
     "the master cut off, with an agent",
 )
 
-_NEEDS_HOSTS = {cut_off_master, delay, loss, flap}
+_NEEDS_HOSTS = {
+    switch_off_master,
+    switch_off_worker,
+    freeze_worker,
+    cut_off_master,
+    delay,
+    loss,
+    distant_worker,
+    flap,
+}
 
 
 def why_not(stage: Stage, name: str) -> str:
@@ -185,6 +276,11 @@ def why_not(stage: Stage, name: str) -> str:
     fault = FAULTS[name]
     if fault in _NEEDS_HOSTS and not stage.hosts.can_cut:
         return "needs network namespaces"
+    program = BALANCERS.get(name)
+    if program and not shutil.which(program):
+        return f"needs {program} on the PATH"
+    if program == "nginx" and not Path(NGINX_STREAM_MODULE).exists():
+        return f"needs the stream module of nginx at {NGINX_STREAM_MODULE}"
     if fault is full_disk and stage.disk is None:
         return f"needs the right to mount a small disk ({stage.why_no_disk})"
     if fault is skew:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import tempfile
 import time
 from collections.abc import Callable, Sequence
@@ -9,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.chaos import report
-from tests.chaos.faults import FAULTS, FaultRecord, why_not
+from tests.chaos.faults import BALANCERS, FAULTS, FaultRecord, why_not
 from tests.chaos.report import Lines
 from tests.chaos.stage import Stage, archived, client_keys
 from tests.chaos.traffic import Traffic
@@ -86,13 +87,14 @@ def _befall(stage: Stage, name: str, say: Callable[[str], None]) -> FaultRecord:
         say(f"{name}: skipped: {course.skipped}")
         return course
     say(f"{name} ...")
-    course.began = time.time()
-    FAULTS[name](stage, course)
-    course.ended = time.time()
-    stage.until_well(WELL_WITHIN_S, f"all well after: {name}")
-    course.well = time.time()
-    say(f"    lasted {course.ended - course.began:.1f} s, well {course.well - course.ended:.1f} s later")
-    time.sleep(QUIET_S)
+    with stage.behind_balancer(BALANCERS[name]) if name in BALANCERS else contextlib.nullcontext():
+        course.began = time.time()
+        FAULTS[name](stage, course)
+        course.ended = time.time()
+        stage.until_well(WELL_WITHIN_S, f"all well after: {name}")
+        course.well = time.time()
+        say(f"    lasted {course.ended - course.began:.1f} s, well {course.well - course.ended:.1f} s later")
+        time.sleep(QUIET_S)
     return course
 
 

@@ -5,18 +5,21 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
 from garrison.cluster.control.client import exchange
 from garrison.ground.errors import GarrisonError
 from tests.network.hosts import Disk, Loopback, Namespaces, end, must
+from tests.network.site import Host, Site
 from tests.support.ports import free_ports
 
 KEY = "0123456789abcdef0123456789abcdef"
@@ -24,6 +27,8 @@ GARRISON = (sys.executable, "-m", "garrison.cli.main")
 NODES = ("m1", "m2", "m3")
 DISK_MB = 160
 """The disk of one node's logs. A node closes when less than 64 MB are free."""
+SETTLE_S = 7.0
+"""The pause after the restart of an agent, so that its late lines do not count for the next fault."""
 
 Hosts = Namespaces | Loopback
 
@@ -138,6 +143,46 @@ class Stage:
         """Return the file with the API's first passwords; None until a master has written it."""
         name = "api/configuration/security/first-passwords.txt"
         return next((node.home / name for node in self.nodes.values() if (node.home / name).is_file()), None)
+
+    # -- whole hosts and balancers, with namespaces only ------------------------------------------------------------
+
+    @cached_property
+    def site(self) -> Site:
+        """The testbed on this stage's network, which runs the balancer."""
+        assert isinstance(self.hosts, Namespaces)
+        return Site(self.folder, self.hosts)
+
+    def host_of(self, node: Machine) -> Host:
+        """Return the node's host, for faults that hit all its processes."""
+        return Host(self.site.network, node.name, node.address, node.home, process=node.process)
+
+    @contextlib.contextmanager
+    def behind_balancer(self, kind: str) -> Iterator[None]:
+        """Within the block, the agents' only server is an `nginx` or `haproxy` with the generated file."""
+        paths = [agent.home / "etc/ossec.conf" for agent in self.agents.values()]
+        direct = {path: path.read_text() for path in paths}
+        balancer = self.site.generated_balancer(self.host_of(self.nodes[NODES[0]]), kind)
+        server = f"<server><address>{balancer.address}</address><port>{self.agent_port}</port></server>"
+        try:
+            self._restart_agents(
+                {path: re.sub("(?s)<server>.*</server>", server, text) for path, text in direct.items()}
+            )
+            yield
+            self._restart_agents(direct)
+        finally:
+            balancer.kill()
+
+    def _restart_agents(self, configurations: dict[Path, str]) -> None:
+        for agent in self.agents.values():
+            assert agent.process is not None
+            end(agent.process)
+        self.until(lambda: not any(map(self.served_by, self.nodes)), 60, "no agent is active")
+        for path, text in configurations.items():
+            path.write_text(text)
+        for agent in self.agents.values():
+            agent.start()
+        self.until_well(120, "all well after the restart of the agents")
+        time.sleep(SETTLE_S)
 
     # -- asking nodes -----------------------------------------------------------------------------------------------
 

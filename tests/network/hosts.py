@@ -161,10 +161,13 @@ class Namespaces:
         """The bytes that the host has received since it was added."""
         return int(must(*self.words(name, "cat", "/sys/class/net/eth0/statistics/rx_bytes")))
 
-    def impair(self, name: str, delay_s: float, loss: float) -> None:
-        """Delay or drop the host's packets until `repair`, with netem or with our own relay. Add all hosts first."""
+    def impair(self, name: str, delay_s: float, loss: float, *, by_relay: bool = False) -> None:
+        """Delay or drop the host's packets until `repair`, with netem or with our own relay. Add all hosts first.
+
+        Use `by_relay` together with `limit_rate`, which would replace netem.
+        """
         port = self._ports[name]
-        if self.has_netem:
+        if self.has_netem and not by_relay:
             shape = ["delay", f"{delay_s * 1000:.0f}ms"] if delay_s else []
             shape += ["loss", f"{loss:.1%}"] if loss else []
             must(*self._in_switch("tc", "qdisc", "replace", "dev", port, "root", "netem", *shape))
@@ -185,7 +188,7 @@ class Namespaces:
     def repair(self, name: str) -> None:
         """Undo `impair`."""
         port = self._ports[name]
-        if self.has_netem:
+        if self.has_netem and name not in self._relays:
             run(*self._in_switch("tc", "qdisc", "del", "dev", port, "root"))
             return
         if name in self._relays:

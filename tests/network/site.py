@@ -227,6 +227,12 @@ class Site:
         host.start()
         return host
 
+    def generated_balancer(self, node: Host, kind: str, *options: str) -> Host:
+        """Start the balancer `lb` with the output of `garrison balancer-config KIND OPTIONS` on `node`."""
+        done = node.garrison("balancer-config", kind, "--folder", str(self.host("lb").home), *options)
+        assert done.returncode == 0, done.stderr
+        return (self.nginx if kind == "nginx" else self.haproxy)("lb", done.stdout)
+
     def start(self, *hosts: Host) -> None:
         """Start the hosts' processes, and wait until each manager among them is ready."""
         for host in hosts:

@@ -43,13 +43,6 @@ def set_internal(host: Host, lines: str) -> None:
         file.write(lines)
 
 
-def start_generated(site: Site, master: Host, kind: str, *options: str) -> Host:
-    """Start the balancer `lb` with the output of `garrison balancer-config`."""
-    done = master.garrison("balancer-config", kind, "--folder", str(site.host("lb").home), *options)
-    assert done.returncode == 0, done.stderr
-    return (site.nginx if kind == "nginx" else site.haproxy)("lb", done.stdout)
-
-
 def start_hand_written(site: Site, method: str, nodes: Iterable[Host]) -> Host:
     """Start the nginx `lb` with the usual block of an operator, for both ports."""
     addresses = [node.address for node in nodes]
@@ -115,7 +108,7 @@ def test_new_agents_pass_a_worker_that_is_cut_off_and_its_own_agents_stay(site: 
     if balancer == "hand-written hash":
         start_hand_written(site, "hash $remote_addr consistent;", [master, worker])
     else:
-        start_generated(site, master, balancer)
+        site.generated_balancer(master, balancer)
     agents = make_agents(site, [f"a{number}" for number in range(1, 7)])
     places = connect(site, master, agents[:3])
     served = [agent for agent in agents[:3] if places[agent.name] == "w1"]
@@ -133,7 +126,7 @@ def test_new_agents_pass_a_worker_that_is_cut_off_and_its_own_agents_stay(site: 
 
 def test_haproxy_keeps_the_agents_of_a_full_node_and_moves_those_of_a_frozen_one(site: Site) -> None:
     master, worker = start_nodes(site, internal="garrison.most_agents=1\n")
-    start_generated(site, master, "haproxy", "--hash-by-client")
+    site.generated_balancer(master, "haproxy", "--hash-by-client")
     agents = make_agents(site, ["a1", "a2", "a3", "a4"], STOCK)
     places = connect(site, master, agents)
     (served,) = [agent for agent in agents if places[agent.name] == "w1"]
@@ -144,7 +137,7 @@ def test_haproxy_keeps_the_agents_of_a_full_node_and_moves_those_of_a_frozen_one
 
 def test_haproxy_passes_known_agents_while_all_nodes_are_cut_off(site: Site) -> None:
     master, worker = start_nodes(site)
-    start_generated(site, master, "haproxy")
+    site.generated_balancer(master, "haproxy")
     agents = make_agents(site, ["a1", "a2"], STOCK)
     assert set(connect(site, master, agents).values()) == {"m1", "w1"}
     master.switch_off()
@@ -153,7 +146,7 @@ def test_haproxy_passes_known_agents_while_all_nodes_are_cut_off(site: Site) -> 
 
 def test_agents_leave_a_frozen_node_behind_nginx(site: Site) -> None:
     master, *workers = start_nodes(site, workers=2)
-    start_generated(site, master, "nginx")
+    site.generated_balancer(master, "nginx")
     agents = make_agents(site, ["a1", "a2", "a3"])
     assert set(connect(site, master, agents).values()) == {"m1", "w1", "w2"}
     workers[0].freeze()
@@ -187,7 +180,7 @@ def make_udp_agents(site: Site, names: Iterable[str]) -> list[Host]:
 
 def test_udp_agents_behind_the_generated_nginx_leave_a_drained_node(site: Site) -> None:
     master, worker = nodes = start_nodes(site, protocol="tcp,udp", proxy="lb")
-    start_generated(site, master, "nginx", "--send-proxy")
+    site.generated_balancer(master, "nginx", "--send-proxy")
     agents = make_udp_agents(site, ["a1", "a2"])
     assert set(connect(site, master, agents).values()) == {"m1", "w1"}
     wait_for_lines(site, agents, nodes, within_s=10)

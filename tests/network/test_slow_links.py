@@ -89,13 +89,13 @@ def test_a_distant_member_and_a_restricted_node_behind_a_delay_get_a_large_file(
     identity = str(site.folder / "restricted.identity")
     assert master.garrison("cluster", "issue", "restricted", "--out", identity).returncode == 0
     restricted = site.manager("restricted", "--node-type", "worker", "--identity", identity, *nodes)
-    site.network.impair("far", 0.05, 0.0)
+    site.network.impair("far", 0.05, 0.0, by_relay=True)
     site.network.limit_rate("far", "2mbit", both_ways=True)
     assert_arrives(site, master, far, 5_000_000, 2_000_000)
 
     site.network.lift_rate_limit("far")
     site.network.repair("far")
-    site.network.impair("restricted", 0.05, 0.0)
+    site.network.impair("restricted", 0.05, 0.0, by_relay=True)
     site.start(restricted)
     site.network.limit_rate("restricted", "2mbit")
     assert_arrives(site, master, restricted, 5_100_000, 2_000_000)
