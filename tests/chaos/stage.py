@@ -212,7 +212,8 @@ class Stage:
         for name in self.nodes:
             rows = self.try_ask(name, "agents", nodes=[], statuses=[]) if self.nodes[name].is_up() else None
             if rows:
-                return {row["name"] for row in rows if row["node"] == node and row["status"] == "active"}
+                active = {row["name"] for row in rows if row["node"] == node and row["status"] == "active"}
+                return active & self.agents.keys()  # without the manager's own row, 000
         return set()
 
     def what_is_unwell(self) -> list[str]:
