@@ -16,7 +16,7 @@ from garrison.fabric.escape import escape, unescape
 from garrison.fabric.link import Answer, check_size
 from garrison.fabric.session_client import EngineSession
 from garrison.ground.clock import Clock
-from garrison.ground.errors import PeerError, Refused
+from garrison.ground.errors import EngineAway, PeerError, Refused
 from garrison.ground.limits.rate import RateLimit
 from garrison.ground.log import printable
 from garrison.ground.tasks import TaskSet
@@ -108,6 +108,11 @@ class CallServer:
             envelope = calls.encode_answer(data)
         except Refused as refusal:
             envelope = calls.encode_refusal(refusal)
+        except EngineAway as error:
+            log.warning("The call %s did not finish: %s", command, error)
+            envelope = calls.encode_failure(
+                "the cluster engine did not answer it; a change may still take effect"
+            )
         except Exception:
             log.exception("Answering the call %s failed", command)
             envelope = calls.encode_failure(f"{command} failed; see its log")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import asyncio
 import sys
 from collections.abc import Sequence
 
@@ -62,7 +61,7 @@ def run(options: argparse.Namespace) -> int:
             print(f"This node runs alone: {home.conf} has no <cluster>, or it is disabled.", file=sys.stderr)
             return BROKEN
         placement = placement_of(config, home, entropy)
-        examination = asyncio.run(examine(config, placement, SystemClock(), entropy))
+        examination = examine(config, placement, SystemClock(), entropy)
     except GarrisonError as error:
         print(error, file=sys.stderr)
         return BROKEN
@@ -70,7 +69,7 @@ def run(options: argparse.Namespace) -> int:
     if options.through is not None:
         (host, port), live = options.through, examination.live_nodes()
         port = port or next((remote.port for remote in config.remotes if remote.connection == "secure"), 1514)
-        probes = asyncio.run(probe_balancer(host, port, config.auth.port, placement.key, len(live)))
+        probes = probe_balancer(host, port, config.auth.port, placement.key, len(live))
         problems += balancer_findings(host, probes, live)
     problems.sort(key=lambda problem: -problem.severity)
     shown = [ShownProblem.of(problem) for problem in problems]

@@ -15,7 +15,7 @@ from functools import partial
 
 from garrison.channel.probe_client import probe_node
 from garrison.cluster.network.findings import BalancerProbe, Examination
-from garrison.cluster.network.host_load import resolve
+from garrison.cluster.network.host_load import in_parallel, resolve
 from garrison.cluster.network.placement_load import Placement, stand_in_address, temporary_identity
 from garrison.cluster.network.survey import PortUse, Survey, SurveyNetwork
 from garrison.cluster.network.survey_client import survey_members, with_agent_ports
@@ -35,8 +35,14 @@ TRIES_PER_NODE = 4
 """Connections through a balancer for each live node, so that one that takes turns reaches every node."""
 
 
-async def examine(config: ManagerConfig, placement: Placement, clock: Clock, entropy: Entropy) -> Examination:
+def examine(config: ManagerConfig, placement: Placement, clock: Clock, entropy: Entropy) -> Examination:
     """Return all that this host can find out. A node that cannot be asked is named in `unasked`."""
+    return asyncio.run(_examine(config, placement, clock, entropy))
+
+
+async def _examine(
+    config: ManagerConfig, placement: Placement, clock: Clock, entropy: Entropy
+) -> Examination:
     cluster = placement.cluster
     async with contextlib.AsyncExitStack() as stack:
         files = stack.enter_context(temporary_identity(placement, entropy))
@@ -116,9 +122,7 @@ async def _ask_nodes(own: Survey, members: Mapping[str, EngineLink], clock: Cloc
     )
 
 
-async def probe_balancer(
-    host: str, agent_port: int, enroll_port: int, key: str, nodes: int
-) -> list[BalancerProbe]:
+def probe_balancer(host: str, agent_port: int, enroll_port: int, key: str, nodes: int) -> list[BalancerProbe]:
     """Return which of about `nodes` nodes answer through each address of `host`; nothing for an unknown name."""
 
     async def through(address: str) -> BalancerProbe:
@@ -139,4 +143,4 @@ async def probe_balancer(
             closed=sum(isinstance(outcome, Exception) for outcome in outcomes) - silent,
         )
 
-    return list(await asyncio.gather(*map(through, await asyncio.to_thread(resolve, host))))
+    return list(in_parallel(lambda address: asyncio.run(through(address)), resolve(host)).values())
