@@ -15,7 +15,7 @@ from garrison.fabric.client import EngineLink
 from garrison.fabric.link import Bucket, BucketEntry, CaughtUp, NodeAway, Removed
 from garrison.ground.clock import SystemClock
 from garrison.ground.entropy import SystemEntropy
-from garrison.ground.errors import FabricError, GarrisonError
+from garrison.ground.errors import EngineAway, FabricError, GarrisonError
 from garrison.ground.tasks import Stop, start
 from tests.support.engine import ENDS_WITHIN_S, Member, engines, linked
 from tests.support.wait import until
@@ -161,6 +161,12 @@ def test_a_caller_hears_at_once_that_the_answer_failed_or_that_too_many_ask(tmp_
                 await release.wait()
                 return b"done"
 
+            async def write(_: bytes) -> bytes:
+                raise EngineAway("no leader")
+
+            two.serve("write", write)
+            with pytest.raises(FabricError, match="a change may still take effect"):
+                await one.call("two", "write", b"", 60.0)
             two.serve("fail", fail)
             two.serve("wait", wait)
             far_longer_than_until_s = 600.0

@@ -62,6 +62,7 @@ SAMPLES: dict[Any, list[m.Message]] = {
         m.AskChild(3, m.MayTake("001")),
         m.AskChild(3, m.AskProbeAnswer(b"#ping ")),
         m.AskChild(4, m.AssignDefaultGroup("001")),
+        m.AskChild(4, m.PingHub()),
         m.AskChild(5, m.ReadBundle(("web",), "md5", 0)),
         m.ChildAnswer(6, m.CountedTraffic(m.AgentTraffic(event=3))),
         m.ChildAnswer(6, m.LastCounters(None)),
