@@ -49,7 +49,7 @@ test: .venv/.installed
 
 test-network: .venv/.installed
 	@scripts/debian-packages
-	@$(PYTHON) -m pytest -n 5 --dist worksteal tests/network
+	@$(PYTHON) -m pytest -n 4 --dist worksteal tests/network
 
 test-peers: .venv/.installed
 	@GARRISON_JAVA_PEERS=1 $(PYTHON) -m pytest -rs --timeout 1800 tests/outputs/java tests/consumers

@@ -11,6 +11,8 @@ LARGE = "etc/lists/large.bin"
 RULE = '<group name="own,"><rule id="100001" level="5"><match>x</match><description>x</description></rule></group>\n'
 ROUND_S = 4.0
 """The master notices an edit within two seconds, and the status is read once in a while."""
+RELAYED_FACTOR = 4.0
+"""A delayed link is a process that shares the cores with other tests. `make chaos` measures the time on such a link."""
 
 
 def publish(master: Host, size_bytes: int, path: str = LARGE) -> bytes:
@@ -25,8 +27,13 @@ def is_under_way(host: Host, name: str = LARGE) -> bool:
     return any(f"{name} is under way" in notice for notice in host.ask("status")["notices"])
 
 
-def assert_arrives(site: Site, master: Host, distant: Host, size_bytes: int, bits_per_s: int) -> None:
-    """Meanwhile a new rule arrives, and the distant node enrolls agents without losing the engine or the master."""
+def assert_arrives(
+    site: Site, master: Host, distant: Host, size_bytes: int, bits_per_s: int, factor: float = 1.5
+) -> None:
+    """The file arrives within `factor` times a plain copy.
+
+    Meanwhile a new rule arrives, and the distant node enrolls agents without losing the engine or the master.
+    """
     log_start, plain_s = len(distant.log()), size_bytes * 8 / bits_per_s
     content, began = publish(master, size_bytes), time.monotonic()
     site.wait(lambda: is_under_way(distant) or is_under_way(master), 15, "the status names the transfer")
@@ -47,7 +54,9 @@ def assert_arrives(site: Site, master: Host, distant: Host, size_bytes: int, bit
         time.sleep(0.5)
         return (distant.home / LARGE).exists()
 
-    site.wait(has_arrived, within_s=began + 1.5 * plain_s + ROUND_S - time.monotonic(), what="the large file")
+    site.wait(
+        has_arrived, within_s=began + factor * plain_s + ROUND_S - time.monotonic(), what="the large file"
+    )
     print(
         f"plain {plain_s:.1f} s, took {time.monotonic() - began:.1f} s, slowest enrollment {slowest_s:.2f} s"
     )
@@ -91,11 +100,11 @@ def test_a_distant_member_and_a_restricted_node_behind_a_delay_get_a_large_file(
     restricted = site.manager("restricted", "--node-type", "worker", "--identity", identity, *nodes)
     site.network.impair("far", 0.05, 0.0, by_relay=True)
     site.network.limit_rate("far", "2mbit", both_ways=True)
-    assert_arrives(site, master, far, 5_000_000, 2_000_000)
+    assert_arrives(site, master, far, 5_000_000, 2_000_000, RELAYED_FACTOR)
 
     site.network.lift_rate_limit("far")
     site.network.repair("far")
     site.network.impair("restricted", 0.05, 0.0, by_relay=True)
     site.start(restricted)
     site.network.limit_rate("restricted", "2mbit")
-    assert_arrives(site, master, restricted, 5_100_000, 2_000_000)
+    assert_arrives(site, master, restricted, 5_100_000, 2_000_000, RELAYED_FACTOR)
