@@ -27,6 +27,8 @@ from garrison.ruleset import FOLDER
 MASTER, WORKER_1, WORKER_2, BALANCER = "127.0.1.200", "127.0.1.210", "127.0.1.220", "127.0.1.120"
 AGENTS = ("127.0.1.100", "127.0.1.101", "127.0.1.102")
 PASSWORD = "secret"
+MAX_CONNECTIONS = 10
+"""Connections of the agent through the balancer, after which the demo fails if all reached the master."""
 
 GARRISON = (str(Path(sys.executable).parent / "garrison"),)
 STREAM_MODULE = Path("/usr/lib/nginx/modules/ngx_stream_module.so")
@@ -233,9 +235,7 @@ class Walkthrough:
         stage.say("\n".join(line for line in config.split("\n") if "server 127" in line or "listen" in line))
         stage.run(self.nginx, "-e", folder / "start.log", "-c", folder / "nginx.conf")
         stage.run(self._bin("agent-2", "agent-auth"), "-m", BALANCER, "-P", PASSWORD, "-A", "agent-102")
-        stage.run(self._control("agent-2"), "start")
-        stage.wait("agent-102 is active", lambda: self.view.node_of("agent-102") != "unknown")
-        node = self.view.node_of("agent-102")
+        node = self._connect_to_worker()
         stage.say(f"agent-102 came through the balancer to {node}; now that node stops")
         stage.run(self._control(node), "stop")
         took = stage.wait(
@@ -244,6 +244,19 @@ class Walkthrough:
         stage.say(f"agent-102 was active on {self.view.node_of('agent-102')} {took:.1f} s later")
         stage.run(self._bin("master", "cluster_control"), "-a")
         stage.run(self._control(node), "start")
+
+    def _connect_to_worker(self) -> str:
+        """Start the agent behind the balancer until it reaches a worker, and return that. The only master must stay."""
+        stage = self.stage
+        for _ in range(MAX_CONNECTIONS):
+            stage.run(self._control("agent-2"), "start")
+            stage.wait("agent-102 is active", lambda: self.view.node_of("agent-102") != "unknown")
+            if (node := self.view.node_of("agent-102")) != "master-node":
+                return node
+            stage.say("nginx takes the nodes in turn, and began with the master; the agent connects again")
+            stage.run(self._control("agent-2"), "stop", show=False)
+            stage.wait("agent-102 has left", lambda: self.view.node_of("agent-102") == "unknown")
+        raise DemoFailed("the balancer led every connection to the master")
 
     # -- paths and inputs ---------- ----------------------------------------------------------------------------------
 
