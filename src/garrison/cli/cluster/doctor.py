@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import logging
 import sys
 from collections.abc import Sequence
 
@@ -54,6 +55,9 @@ def _balancer(text: str) -> tuple[str, int | None]:
 
 def run(options: argparse.Namespace) -> int:
     """Print the paths and the findings; return the severity of the worst one."""
+    logging.getLogger("asyncio").setLevel(
+        logging.ERROR
+    )  # nats-py causes a warning when a TLS connection ends
     home, entropy = Home(find_home(options.home)), SystemEntropy()
     try:
         config = load_manager(home).config
