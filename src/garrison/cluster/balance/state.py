@@ -123,7 +123,7 @@ class MoveBatch:
     landed: int = 0
     returned: int = 0
     last_failure: str = ""
-    """What happened to the last agent that did not reach another node."""
+    """The reason why the last failed move brought its agent to no other node."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

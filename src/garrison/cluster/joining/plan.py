@@ -87,7 +87,7 @@ class EngineFacts:
 
 
 class Verdict(Enum):
-    """What the node does with its copies."""
+    """The node's decision about its copies."""
 
     KEEP = "keep"
     FOUND = "fill the engine with them"

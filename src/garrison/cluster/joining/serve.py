@@ -87,7 +87,7 @@ class Joining:
         is_renamed = origin is not None and origin.place.node_name != deps.place().node_name
         self._former_name = origin.place.node_name if origin is not None and is_renamed else ""
         self.problem = ""
-        """What the node waits for, as "fault: remedy"; empty when it does not wait."""
+        """The reason why the node waits, as "fault: remedy"; empty when it does not wait."""
 
     def refusal(self) -> str:
         """Return why the cluster rejects this node, with the remedy; empty when it does not."""
