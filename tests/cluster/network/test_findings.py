@@ -7,6 +7,7 @@ from dataclasses import replace
 from garrison.cluster.network.findings import Examination, findings
 from garrison.cluster.network.survey import Path, PortUse, Survey
 from garrison.fabric.engine.probe_client import PortProbe, Reach
+from garrison.fabric.identity.node_info import NodeInfo
 
 OWN = Survey(
     node="m1", version="0.4.0", protocol=5, address="192.0.2.1", own="192.0.2.1",
@@ -52,3 +53,12 @@ def test_a_silent_address_of_a_working_name_is_only_a_warning() -> None:
 def test_two_members_with_one_name_are_named() -> None:
     own = replace(OWN, paths=[path("192.0.2.2", node="m1")])
     assert texts(own) == ["CRITICAL m1: 192.0.2.1 and m2.example.org under <nodes> all answer as m1"]
+
+
+def test_ports_that_no_probe_tried_are_named() -> None:
+    drained = NodeInfo(name="w1", address="192.0.2.4", closed="it is drained")
+    with_udp = NodeInfo(name="w2", address="192.0.2.5", takes_udp=True)
+    assert texts(other=replace(OTHER, live=[drained, with_udp])) == [
+        "NOTICE w1: it takes no agents now, so its ports for agents are not checked",
+        "NOTICE w2: its UDP port 1514 is not checked",
+    ]

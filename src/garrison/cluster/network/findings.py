@@ -144,6 +144,13 @@ def _gaps(examination: Examination) -> Iterator[Problem]:
         if absent.name != examination.own.node:
             what = f"it was at {absent.address} and is not connected, so the paths from it are not checked"
             yield _finding(Severity.WARNING, absent.name, what, do)
+    for live in examination.live_nodes():
+        if live.closed:
+            what = "it takes no agents now, so its ports for agents are not checked"
+            yield _finding(Severity.NOTICE, live.name, what, "garrison cluster status names the reason")
+        elif live.takes_udp:
+            what = f"its UDP port {live.agent_port} is not checked"
+            yield _finding(Severity.NOTICE, live.name, what, "see that an agent connects over UDP")
     if not examination.surveys:
         reason = (
             "a restricted node may ask no other" if examination.is_restricted else "no node could be asked"
