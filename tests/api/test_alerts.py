@@ -12,8 +12,7 @@ from typing import Any
 from msgspec import structs
 
 from garrison.fabric.identity.node_info import NodeInfo
-from garrison.fabric.link import NodeAway
-from garrison.ground.errors import Refused
+from garrison.ground.errors import NodeAway, Refused
 from garrison.query.syntax import AndCondition, Clause
 from garrison.search.live import AlertBatch
 from garrison.search.messages import AgentCount, CountedAlerts, FindAlerts, FoundAlerts, Hit, RuleCount

@@ -17,8 +17,7 @@ from garrison.api.nodes.statistics import NodeHours
 from garrison.cluster.questions.nodes import NodeHealth
 from garrison.config import xml_json
 from garrison.config.xml import decode_xml
-from garrison.fabric.link import NodeAway
-from garrison.ground.errors import Refused
+from garrison.ground.errors import NodeAway, Refused
 from tests.support.api.node import ApiNode, api_node, settings_of
 from tests.support.questions import filled
 

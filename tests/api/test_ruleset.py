@@ -17,8 +17,7 @@ from garrison.api.ruleset import items as ruleset_items
 from garrison.api.ruleset.items import RulesetFile
 from garrison.api.ruleset.store import RulesetFiles
 from garrison.config.model import FolderConfig, RulesetConfig
-from garrison.fabric.link import NodeAway
-from garrison.ground.errors import Refused
+from garrison.ground.errors import NodeAway, Refused
 from garrison.shared.precondition import CHANGED
 from tests.support.api.node import ApiNode, api_node
 

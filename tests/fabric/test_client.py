@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 
 from garrison.fabric.client import EngineLink
-from garrison.fabric.link import Bucket, BucketEntry, CaughtUp, NodeAway, Removed
+from garrison.fabric.link import Bucket, BucketEntry, CaughtUp, Removed
 from garrison.ground.clock import SystemClock
 from garrison.ground.entropy import SystemEntropy
-from garrison.ground.errors import EngineAway, FabricError, GarrisonError
+from garrison.ground.errors import EngineAway, FabricError, GarrisonError, NodeAway
 from garrison.ground.tasks import Stop, start
 from tests.support.engine import ENDS_WITHIN_S, Member, engines, linked
 from tests.support.wait import until
@@ -199,5 +199,28 @@ def test_the_longest_value_and_a_long_file_fit(tmp_path: Path) -> None:
             store = await link.files("shared")
             content = os.urandom(24 << 20)
             assert await store.get(await store.put(content)) == content
+
+    asyncio.run(play())
+
+
+def test_the_writer_of_a_large_file_makes_its_own_member_the_leader(tmp_path: Path) -> None:
+    async def play() -> None:
+        async with engines(tmp_path, 3) as members, linked(members[0], "one") as link:
+
+            async def leader() -> str:
+                cluster = (await link.session().streams.stream_info("OBJ_shared")).cluster
+                is_settled = cluster and cluster.replicas and all(peer.current for peer in cluster.replicas)
+                return str(cluster.leader) if is_settled else ""
+
+            await until(lambda: link.files("shared"))
+            former = await until(leader)
+            follower = next(member for member in members if member.settings.node_name != former)
+            async with linked(follower, "two") as writer:
+                store = await writer.files("shared")
+                await store.put(os.urandom(1 << 10))
+                assert await until(leader) == former
+                content = os.urandom(1 << 20)
+                assert await store.get(await store.put(content)) == content
+                assert await until(leader) == follower.settings.node_name
 
     asyncio.run(play())

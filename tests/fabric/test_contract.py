@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from garrison.fabric.link import BucketEntry, BucketWrite, CaughtUp, ClusterLink, NodeAway, Removed
-from garrison.ground.errors import Conflict, FabricError, KeyTaken, Refused, WrongRevision
+from garrison.fabric.link import BucketEntry, BucketWrite, CaughtUp, ClusterLink, Removed
+from garrison.ground.errors import Conflict, FabricError, KeyTaken, NodeAway, Refused, WrongRevision
 from garrison.ground.tasks import Stop, start
 from tests.simulation.fabric import Network, SimHub, SimLink
 from tests.simulation.loop import SimLoop

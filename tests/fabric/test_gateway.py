@@ -25,10 +25,18 @@ from garrison.fabric.identity.certificates import (
 )
 from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
 from garrison.fabric.identity.restricted_nodes import RestrictedNode, user_of
-from garrison.fabric.link import BucketEntry, CaughtUp, NodeAway, Removed
+from garrison.fabric.link import BucketEntry, CaughtUp, Removed
 from garrison.ground.clock import SystemClock
 from garrison.ground.entropy import SystemEntropy
-from garrison.ground.errors import EngineAway, FabricError, KeyTaken, PeerError, Refused, WrongRevision
+from garrison.ground.errors import (
+    EngineAway,
+    FabricError,
+    KeyTaken,
+    NodeAway,
+    PeerError,
+    Refused,
+    WrongRevision,
+)
 from garrison.ground.tasks import Stop, start
 from tests.support.engine import CONNECTS_WITHIN_S, ENDS_WITHIN_S, KEY, Member, engines
 from tests.support.played import played

@@ -6,11 +6,10 @@ import asyncio
 
 import pytest
 
-from garrison.fabric.link import NodeAway
 from garrison.fabric.transfer_client import Chunk, Move, Transfer, Transfers
 from garrison.fabric.transfer_window import TransferWindow
 from garrison.ground.clock import SystemClock
-from garrison.ground.errors import EngineAway, FabricError
+from garrison.ground.errors import EngineAway, FabricError, NodeAway
 
 DATA = bytes(range(256)) * 4000
 
@@ -81,3 +80,14 @@ def test_a_peer_with_fixed_chunks_is_asked_once_for_each_and_short_chunks_are_re
     assert offsets == [0, 512 << 10]
     with pytest.raises(FabricError, match="do not fit"):
         read(Transfers(SkippingClock()), short)
+
+
+def test_the_status_counts_the_failing_transfers_that_it_does_not_name() -> None:
+    clock = SkippingClock()
+    transfers = Transfers(clock)
+    for clock.at_s in (0.0, 30.0):
+        for number in range(8):
+            with pytest.raises(EngineAway), transfers.noting_failures(f"file{number}"):
+                raise EngineAway("cut")
+    problems = transfers.problems({})
+    assert len(problems) == 6 and problems[-1].startswith("3 more transfers keep failing")

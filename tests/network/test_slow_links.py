@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import time
 
 from tests.network.site import Host, Site
@@ -108,3 +109,17 @@ def test_a_distant_member_and_a_restricted_node_behind_a_delay_get_a_large_file(
     site.start(restricted)
     site.network.limit_rate("restricted", "2mbit")
     assert_arrives(site, master, restricted, 5_100_000, 2_000_000, RELAYED_FACTOR)
+
+
+def test_a_worker_without_a_member_connects_to_a_member_of_its_own_site(site: Site) -> None:
+    nodes = ("--nodes", ",".join(site.host(name).address for name in ("m", "near", "far")))
+    master = site.manager("m", *nodes)
+    near, far, worker = (site.manager(name, "--node-type", "worker", *nodes) for name in ("near", "far", "w"))
+    site.start(master, near, far)
+    for distant in (near, far):
+        site.network.impair(distant.name, 0.1, 0.0, by_relay=True)
+    for _ in range(3):
+        site.start(worker)
+        worker.stop()
+    assert set(re.findall(r"Connected to the cluster engine at ([\d.]+)", worker.log())) == {master.address}
+    assert "not a node" not in near.log() + far.log()

@@ -32,13 +32,12 @@ from garrison.fabric.link import (
     CaughtUp,
     Change,
     FileStore,
-    NodeAway,
     Removed,
 )
 from garrison.fabric.session_client import OPERATION_TIMEOUT_S
 from garrison.fabric.transfer_client import Transfers
 from garrison.ground.clock import SystemClock
-from garrison.ground.errors import EngineAway, FabricError, KeyTaken, Refused, WrongRevision
+from garrison.ground.errors import EngineAway, FabricError, KeyTaken, NodeAway, Refused, WrongRevision
 from garrison.ground.tasks import Stop
 from tests.simulation.loop import Owner, SimLoop
 from tests.support.memory_fabric import _check_size, _matches, _remove, _Table, _watched, check_together

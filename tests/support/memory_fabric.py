@@ -34,12 +34,19 @@ from garrison.fabric.link import (
     CaughtUp,
     Change,
     FileStore,
-    NodeAway,
     Removed,
 )
 from garrison.fabric.transfer_client import Transfers
 from garrison.ground.clock import Clock, SystemClock
-from garrison.ground.errors import Conflict, EngineAway, FabricError, KeyTaken, Refused, WrongRevision
+from garrison.ground.errors import (
+    Conflict,
+    EngineAway,
+    FabricError,
+    KeyTaken,
+    NodeAway,
+    Refused,
+    WrongRevision,
+)
 from garrison.ground.tasks import Stop, start
 
 

@@ -23,9 +23,9 @@ from garrison.fabric.call_server import Gateway
 from garrison.fabric.connection_client import EngineConnection
 from garrison.fabric.escape import escape, unescape
 from garrison.fabric.file_store import EngineFiles
-from garrison.fabric.link import Answer, Bucket, FileStore, NodeAway, check_size
+from garrison.fabric.link import Answer, Bucket, FileStore, check_size
 from garrison.fabric.session_client import EngineSession
-from garrison.ground.errors import EngineAway, FabricError, PeerError
+from garrison.ground.errors import EngineAway, FabricError, NodeAway, PeerError
 from garrison.ground.log import printable
 from garrison.ground.tasks import Stop, first_of
 
@@ -116,7 +116,7 @@ class EngineLink(EngineConnection):
             info = await session.streams.stream_info(stream)
             if info.cluster is None or info.cluster.leader != escape(self.node_name):
                 return
-            await session.client.request(f"$JS.API.STREAM.LEADER.STEPDOWN.{stream}", b"", timeout=5.0)
+            await session.move_leader(stream)
         log.debug("Another member leads %s from now on", bucket)
 
     # -- subjects ------------------------------------------------------------------------------------

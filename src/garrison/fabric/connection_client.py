@@ -1,8 +1,8 @@
 """One node's connection to the cluster engine, through whichever member it reaches.
 
-`run` tries the members in turn, with growing pauses and jitter, and logs each change with its reason. Operations use the
-present session and fail at once with `EngineAway` when there is none. Watches and subscriptions wait for the next
-session.
+`run` connects to the own member or the nearest one, with growing pauses and jitter, and logs each change with its
+reason. Operations use the present session and fail at once with `EngineAway` when there is none. Watches and
+subscriptions wait for the next session.
 """
 
 from __future__ import annotations
@@ -26,10 +26,11 @@ from garrison.fabric.session_client import (
 )
 from garrison.fabric.transfer_client import Transfers
 from garrison.ground.clock import Clock
+from garrison.ground.connect import race
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import EngineAway, FabricError
 from garrison.ground.limits.rate import RateLimit
-from garrison.ground.tasks import Backoff, Stop, first_of, pause
+from garrison.ground.tasks import Backoff, Stop, first_of, pause, start
 
 if TYPE_CHECKING:
     from garrison.fabric.bucket_store import EngineBucket
@@ -44,6 +45,10 @@ a leader. Doubled: the node serves agents for longer without knowing of the loss
 OWN_TRIES = 4
 """Connection attempts in a row at the own member; the last one goes to any member. Halved: a member that restarts loses
 its node more often. Doubled: a node whose member is down finds another one later."""
+
+NEXT_MEMBER_AFTER_S = 0.05
+"""The head start of a member before the next one is tried too. A handshake takes four round trips, so members of the
+same site win, and share the nodes at random."""
 
 OWN_MEMBER_STARTS_S = 15.0
 """Time after the start in which a missing own member is not logged. Halved: a slow disk causes warnings at each start.
@@ -111,27 +116,38 @@ class EngineConnection:
         self._own_ready_by = self._clock.monotonic() + OWN_MEMBER_STARTS_S
         try:
             while not stop.is_set():
-                member = self._next_member(turn)
-                turn += 1
-                if await self._stay_connected(member, stop):
+                if await self._stay_connected(self._members_to_try(turn), stop):
                     backoff.reset()
+                turn += 1
                 await pause(self._clock, backoff.next_s(), stop)
         finally:
             await self._calls.end()
 
-    def _next_member(self, turn: int) -> str:
-        """The own member first, so that the loss of another host disconnects no other node; then any member."""
+    def _members_to_try(self, turn: int) -> list[str]:
+        """The own member first, so that the loss of another host disconnects no other node; then all, shuffled."""
         if self._own is not None and turn % OWN_TRIES != OWN_TRIES - 1:
-            return self._own
-        return self._members[self._entropy.below(len(self._members))]
+            return [self._own]
+        return sorted(self._members, key=lambda _: self._entropy.bytes(4))
 
-    async def _stay_connected(self, member: str, stop: Stop) -> bool:
-        """Keeps one session with `member` until it is lost or `stop`; False when there was none."""
+    async def _open_session(self, member: str) -> EngineSession:
+        context = client_context(self._files)
         try:
-            context = client_context(self._files)
-            session = await open_session(member, self.node_name, context, self._clock, self._inbox)
+            return await open_session(member, self.node_name, context, self._clock, self._inbox)
         except Unreachable as error:
             self._note_unreachable(member, error)
+            raise
+
+    async def _stay_connected(self, members: Sequence[str], stop: Stop) -> bool:
+        """Keeps one session with the fastest of `members` until it is lost or `stop`; False when there was none."""
+        try:
+            session = await race(
+                members,
+                self._open_session,
+                lambda slower: start(slower.close(), name="close session"),
+                head_start_s=NEXT_MEMBER_AFTER_S,
+                cancels_others=False,  # a member logs an unfinished handshake as an intruder
+            )
+        except Unreachable:
             return False
         try:
             await self._calls.listen(session)  # before other nodes see this one as connected
@@ -139,7 +155,7 @@ class EngineConnection:
             await first_of(session.lost.wait(), stop.wait())
             return True
         except FabricError as error:
-            log.warning("The cluster engine at %s cannot be used: %s", member, error)
+            log.warning("The cluster engine at %s cannot be used: %s", session.member, error)
             return False
         finally:
             self._leave(session, stop)

@@ -15,9 +15,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from garrison.fabric.lease_store import Lease
-from garrison.fabric.link import ClusterLink, NodeAway
+from garrison.fabric.link import ClusterLink
 from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, GarrisonError, PeerError, Refused
+from garrison.ground.errors import FabricError, GarrisonError, NodeAway, PeerError, Refused
 from garrison.ground.log import printable
 from garrison.ground.questions import (
     TABLE,
@@ -152,19 +152,26 @@ class Dispatcher:
         return await self.ask(self._link.node_name, question)
 
     async def ask_master(self, question: Question[A]) -> A:
-        """Return the master's answer. During an election, wait for the next master and ask that one."""
-        until = self._clock.monotonic() + MASTER_WITHIN_S
+        """Return the master's answer. During an election, wait for the next master and ask that one.
+
+        A master that did not answer may have done the work. A later refusal, such as "already exists", says so.
+        """
+        until, silent_master = self._clock.monotonic() + MASTER_WITHIN_S, ""
         while True:
             holder = self._lease.holder()
             try:
                 if holder is not None:
                     return await self.ask(holder, question)
             except Refused as refusal:
+                if refusal.code != NOT_THE_MASTER and silent_master:
+                    remark = f"{printable(silent_master)} did not answer an earlier try, and may have carried it out"
+                    raise Refused(f"{refusal.message} ({remark})", refusal.code) from refusal
                 if refusal.code != NOT_THE_MASTER or self._clock.monotonic() >= until:
                     raise
             except NodeAway:
                 if self._clock.monotonic() >= until:
                     raise
+                silent_master = holder or ""
             if self._clock.monotonic() >= until:
                 raise Refused(
                     "Worker node is not connected to master: the cluster has no master now. When this lasts, "

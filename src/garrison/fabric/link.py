@@ -12,13 +12,11 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
+from garrison.fabric.transfer_client import Transfers
 from garrison.ground.errors import FabricError
 from garrison.ground.tasks import Stop
-
-if TYPE_CHECKING:
-    from garrison.fabric.transfer_client import Transfers
 
 MAX_VALUE_BYTES = 1 << 20
 """Longest value of a bucket, message of a subject, and request or answer of a call. Files may be longer. Halved: the
@@ -42,10 +40,6 @@ def check_size(data: bytes) -> None:
     """Raises `FabricError` for data that is longer than MAX_VALUE_BYTES."""
     if len(data) > MAX_VALUE_BYTES:
         raise FabricError(f"{len(data)} bytes are more than {MAX_VALUE_BYTES}")
-
-
-class NodeAway(FabricError):
-    """The called node is away or did not answer in time. The engine itself answers."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -15,12 +15,13 @@ from collections import deque
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+import nats.errors
 import nats.js.errors
 from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
 from nats.js.api import AckPolicy, ConsumerConfig, ConsumerInfo, DeliverPolicy
 
-from garrison.fabric.session_client import EngineSession
+from garrison.fabric.session_client import READY_WAIT_S, EngineSession
 from garrison.fabric.stream_load import END_WITHIN_S, delivery, end_consumer
 from garrison.fabric.transfer_client import Chunk
 from garrison.fabric.transfer_window import MAX_TIMEOUT_S
@@ -38,7 +39,7 @@ CHUNK_BYTES = 16 << 10
 MIN_LOCAL_BYTES = 256 << 10
 MAX_PLACEMENTS = 12
 """The engine puts a consumer on a random member. The reader of a larger object tries this often to get the member that
-it is connected to, so that the object does not cross a slow link again."""
+it is connected to, so that the object does not cross a slow link again. Its writer makes that member the leader."""
 
 MAX_LAG = 2
 """Entries by which a member may be behind before a writer waits. Replication has no flow control, and all tables share
@@ -151,12 +152,32 @@ class ObjectWriter:
     async def prepare(self, offset: int) -> None:
         """Delete the chunks from the offset on. The engine may have stored some of them, and lost others."""
         session = self._connection.session()
+        if self._connection.replicas > 1 and len(self._content) - offset >= MIN_LOCAL_BYTES:
+            with session.operation(f"moving the leader of {self._stream}"):
+                await session.wait_for(self._lead_here(session), READY_WAIT_S)
         with session.operation(f"writing to {self._stream}"), suppress(nats.js.errors.NotFoundError):
             while offset:
                 last = await session.streams.get_last_msg(self._stream, self._subject)
                 if last.seq is None or last.seq <= self._sequences[offset - CHUNK_BYTES]:
                     break
                 await session.streams.delete_msg(self._stream, last.seq)
+
+    async def _lead_here(self, session: EngineSession) -> None:
+        """Make the connected member the leader, if it is up to date.
+
+        The leader sends a copy to each other member. A distant leader would send the object back over its link twice.
+        """
+        here = session.client.server_name
+        cluster = (await session.streams.stream_info(self._stream)).cluster
+        if cluster is None or not any(peer.name == here and peer.current for peer in cluster.replicas or ()):
+            return
+        await session.move_leader(self._stream, to=here)
+        while True:
+            await asyncio.sleep(LAG_POLL_S)
+            with suppress(nats.errors.TimeoutError):  # no member answers between two leaders
+                info = await session.client.jetstream(timeout=1.0).stream_info(self._stream)
+                if info.cluster is not None and info.cluster.leader:
+                    return
 
     async def move(self, offset: int, length: int, timeout_s: float) -> Chunk:
         """See `transfer_client.Move`. The calls come in the order of their offsets."""

@@ -23,6 +23,7 @@ from garrison.fabric.identity.certificates import SERVER_NAME, IdentityFiles
 from garrison.fabric.transport_client import AllAddressesTransport
 from garrison.ground.clock import Clock
 from garrison.ground.errors import EngineAway, FabricError, GarrisonError, StoreError
+from garrison.ground.questions import encode
 from garrison.ground.tasks import first_of
 
 T = TypeVar("T")
@@ -60,7 +61,7 @@ WRONG_LAST_SEQUENCE = frozenset({10071, 10164})
 _OTHER_CONFIGURATION = 10058
 
 
-class Unreachable(Exception):
+class Unreachable(ConnectionError):
     """There is no connection to a member. The text is the reason for the log."""
 
 
@@ -188,6 +189,11 @@ class EngineSession:
             # of replicas once all members are there.
             present = (await self.streams.stream_info(str(config.name))).config.num_replicas
             await self.streams.update_stream(config.evolve(num_replicas=present))
+
+    async def move_leader(self, stream: str, *, to: str = "") -> None:
+        """Asks the stream's leader to hand over to the member `to`, or to any. Call it inside `operation`."""
+        request = encode({"placement": {"preferred": to}}) if to else b""
+        await self.client.request(f"$JS.API.STREAM.LEADER.STEPDOWN.{stream}", request, OPERATION_TIMEOUT_S)
 
     async def close(self) -> None:
         """Closes the connection and sets `lost`."""

@@ -14,10 +14,9 @@ from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from garrison.fabric.link import NodeAway
 from garrison.fabric.transfer_window import MAX_CHUNK_BYTES, TransferWindow
 from garrison.ground.clock import Clock
-from garrison.ground.errors import EngineAway, FabricError, GarrisonError
+from garrison.ground.errors import EngineAway, FabricError, GarrisonError, NodeAway
 from garrison.ground.log import printable
 from garrison.ground.tasks import start
 
@@ -44,7 +43,8 @@ FORGOTTEN_AFTER_S = 90.0
 """The status drops a failed transfer that nobody tries again. The slowest caller tries once a minute."""
 
 MAX_SHOWN = 5
-"""Transfers that the status of one node names, as under way and as failing. The oldest come first."""
+"""Transfers that the status of one node names, as under way and as failing. The oldest come first, and the others
+are counted."""
 
 
 class Chunk(NamedTuple):
@@ -235,22 +235,29 @@ class Transfers:
     def notices(self, paths: Mapping[str, str]) -> list[str]:
         """Return a text for each transfer under way. `paths` has the path of a shared file by its digest."""
         since = self._clock.monotonic() - SHOWN_AFTER_S
-        return [
+        texts = [
             f"the transfer of {paths.get(transfer.name, transfer.name)} is under way, "
             f"{transfer.offset >> 10} of {transfer.size_bytes >> 10} KiB: wait for its end"
             for transfer, began in self._running.values()
             if began <= since and transfer.size_bytes and transfer.name not in self._failures
-        ][:MAX_SHOWN]
+        ]
+        return _first_few(texts, "more transfers are under way: wait for their end")
 
     def problems(self, paths: Mapping[str, str]) -> list[str]:
         """Return a text for each transfer that keeps failing. `paths` as in `notices`."""
         self._forget_old_failures()
-        return [
+        texts = [
             f"the transfer of {paths.get(name, name)} keeps failing: "
             f"check the network and the other nodes ({failure.reason})"
             for name, failure in self._failures.items()
             if failure.last_at - failure.since >= FAILING_AFTER_S
-        ][:MAX_SHOWN]
+        ]
+        return _first_few(texts, "more transfers keep failing: check the network and the other nodes")
+
+
+def _first_few(texts: list[str], about_rest: str) -> list[str]:
+    rest = len(texts) - MAX_SHOWN
+    return [*texts[:MAX_SHOWN], f"{rest} {about_rest}"] if rest > 1 else texts
 
 
 async def _cancel(requests: deque[tuple[int, asyncio.Task[Chunk]]]) -> None:

@@ -21,6 +21,7 @@ NEXT_ADDRESS_AFTER_S = 0.25
 """The head start of an address before the next one is tried too. Source: RFC 8305, section 5."""
 
 T = TypeVar("T")
+Target = TypeVar("Target")
 
 SocketAddress = tuple[socket.AddressFamily, Any]
 """A family, and an address in the form that `socket.connect` takes for it."""
@@ -50,7 +51,7 @@ async def connect_first(
     `prepare` gets each socket before it connects. `verify` gets it afterwards, and raises `OSError` to reject the peer.
     Over UDP only `verify` can tell whether an address answers.
     """
-    return await _race(
+    return await race(
         addresses, lambda address: _connect(address, kind, prepare, verify), socket.socket.close
     )
 
@@ -76,12 +77,18 @@ async def _connect(
     return opened
 
 
-async def _race(
-    addresses: Sequence[SocketAddress],
-    attempt: Callable[[SocketAddress], Coroutine[Any, Any, T]],
-    discard: Callable[[T], None],
+async def race(
+    addresses: Sequence[Target],
+    attempt: Callable[[Target], Coroutine[Any, Any, T]],
+    discard: Callable[[T], object],
+    *,
+    head_start_s: float = NEXT_ADDRESS_AFTER_S,
+    cancels_others: bool = True,
 ) -> T:
-    """The result of the first attempt that succeeds. `discard` gets the results of the others."""
+    """The result of the first attempt that succeeds; the last `OSError` when all fail.
+
+    `discard` gets the results of the other attempts.
+    """
 
     def discard_result(task: asyncio.Task[T]) -> None:
         if not task.cancelled() and task.exception() is None:
@@ -96,8 +103,8 @@ async def _race(
         while untried or attempts:
             if untried:
                 attempts.append(start(attempt(untried.pop(0)), name="connect"))
-            head_start_s = NEXT_ADDRESS_AFTER_S if untried else None
-            await asyncio.wait(attempts, timeout=head_start_s, return_when=asyncio.FIRST_COMPLETED)
+            timeout_s = head_start_s if untried else None
+            await asyncio.wait(attempts, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
             for ended in [task for task in attempts if task.done()]:
                 attempts.remove(ended)
                 try:
@@ -107,7 +114,8 @@ async def _race(
         raise failure
     finally:
         for task in attempts:
-            task.cancel()
+            if cancels_others:
+                task.cancel()
             task.add_done_callback(discard_result)
 
 
@@ -129,7 +137,7 @@ async def open_stream(
     async def attempt(address: SocketAddress) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         return await asyncio.open_connection(sock=await _connect(address), ssl=tls, **options)
 
-    return await _race(await resolve(host, port), attempt, lambda streams: streams[1].transport.abort())
+    return await race(await resolve(host, port), attempt, lambda streams: streams[1].transport.abort())
 
 
 def open_blocking_socket(

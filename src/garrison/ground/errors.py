@@ -95,6 +95,10 @@ class EngineLost(EngineAway):
     """The engine answers, but it lost data that the nodes still have. The message describes the recovery."""
 
 
+class NodeAway(FabricError):
+    """The called node is away or did not answer in time. The engine itself answers."""
+
+
 class KeyTaken(FabricError):
     """A key that should be created exists already."""
 

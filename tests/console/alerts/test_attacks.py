@@ -10,7 +10,7 @@ import pytest
 from garrison.cluster.status.history import joined
 from garrison.console.alerts.charts import stacked
 from garrison.console.pages.cluster import overview
-from garrison.fabric.link import NodeAway
+from garrison.ground.errors import NodeAway
 from garrison.ground.questions import plain
 from garrison.search.scan_load import search
 from tests.console.foreign_data import fill

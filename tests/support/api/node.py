@@ -39,9 +39,8 @@ from garrison.config.home import Home
 from garrison.config.model import RulesetConfig
 from garrison.fabric.dispatcher import Gathered, gather_answers
 from garrison.fabric.identity.node_info import NodeInfo
-from garrison.fabric.link import NodeAway
 from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, Fault, PeerError, Refused
+from garrison.ground.errors import FabricError, Fault, NodeAway, PeerError, Refused
 from garrison.ground.questions import TABLE, A, Question, answer_type, plain
 from garrison.ground.tasks import Stop, TaskSet
 from garrison.hosts.schema import store_path

@@ -34,6 +34,9 @@ from garrison.vulnerabilities.process_client import MAX_REQUEST_S
 from garrison.vulnerabilities.questions import PIECE_BYTES, ImportFeed, SendFeedPiece
 from garrison.vulnerabilities.reports import FeedStatus
 
+SLOWEST_LINK_BYTES_PER_S = 8000
+"""An import waits as long as the feed needs at this rate. The node itself ends a transfer that makes no progress."""
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the commands of `garrison feeds`."""
@@ -134,7 +137,8 @@ def _import(options: argparse.Namespace) -> None:
     with options.file.open("rb") as file:
         for piece in iter(partial(file.read, PIECE_BYTES), b""):
             ask(home, SendFeedPiece(upload, piece))
-    done = ask(home, ImportFeed(upload, options.signer, options.allow_older), timeout_s=MAX_REQUEST_S)
+    timeout_s = MAX_REQUEST_S + options.file.stat().st_size // SLOWEST_LINK_BYTES_PER_S
+    done = ask(home, ImportFeed(upload, options.signer, options.allow_older), timeout_s=timeout_s)
     if options.json:
         print_json(plain(done))
     else:

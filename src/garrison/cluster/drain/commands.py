@@ -25,9 +25,8 @@ from garrison.cluster.questions.failover import (
 from garrison.cluster.status.lost_agents import stranded_by
 from garrison.fabric.dispatcher import handler
 from garrison.fabric.identity.node_info import NodeInfo
-from garrison.fabric.link import NodeAway
 from garrison.ground.clock import Clock
-from garrison.ground.errors import Refused
+from garrison.ground.errors import NodeAway, Refused
 from garrison.ground.log import ClusterAdapter
 
 NOT_SERVING = "it serves no agents (no <remote> block)"

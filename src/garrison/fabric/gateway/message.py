@@ -15,8 +15,8 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from garrison.fabric.escape import escape
-from garrison.fabric.link import BucketEntry, NodeAway, Removed
-from garrison.ground.errors import EngineAway, FabricError, KeyTaken, Refused, WrongRevision
+from garrison.fabric.link import BucketEntry, Removed
+from garrison.ground.errors import EngineAway, FabricError, KeyTaken, NodeAway, Refused, WrongRevision
 from garrison.ground.questions import (
     PACKED,
     A,
