@@ -161,6 +161,10 @@ class Namespaces:
         """The bytes that the host has received since it was added."""
         return int(must(*self.words(name, "cat", "/sys/class/net/eth0/statistics/rx_bytes")))
 
+    def sent_bytes(self, name: str) -> int:
+        """The bytes that the host has sent since it was added."""
+        return int(must(*self.words(name, "cat", "/sys/class/net/eth0/statistics/tx_bytes")))
+
     def impair(self, name: str, delay_s: float, loss: float, *, by_relay: bool = False) -> None:
         """Delay or drop the host's packets until `repair`, with netem or with our own relay. Add all hosts first.
 

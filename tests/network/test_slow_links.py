@@ -101,7 +101,12 @@ def test_a_distant_member_and_a_restricted_node_behind_a_delay_get_a_large_file(
     restricted = site.manager("restricted", "--node-type", "worker", "--identity", identity, *nodes)
     site.network.impair("far", 0.05, 0.0, by_relay=True)
     site.network.limit_rate("far", "2mbit", both_ways=True)
+    sent, received = site.network.sent_bytes("far"), site.network.received_bytes("far")
     assert_arrives(site, master, far, 5_000_000, 2_000_000, RELAYED_FACTOR)
+    assert site.network.received_bytes("far") < received + 7_500_000, "the file crosses the link once"
+    assert site.network.sent_bytes("far") < sent + 2_500_000
+    far.ask("add_group", group="web")
+    far.ask("assign_group", id="001", group="web")
 
     site.network.lift_rate_limit("far")
     site.network.repair("far")

@@ -40,6 +40,12 @@ class GroupCommands:
 
     def __init__(self, deps: CommandDependencies) -> None:
         self._deps = deps
+        for kind in (AddGroup, RemoveGroup):
+            deps.dispatcher.add_arrival(kind, self._until_here)
+
+    async def _until_here(self, asked: AddGroup | RemoveGroup) -> None:
+        path, is_added = f"etc/shared/{asked.group}/agent.conf", isinstance(asked, AddGroup)
+        await self._deps.shared.until_here(path, lambda digest: bool(digest) == is_added)
 
     @handler
     async def _groups(self, asked: ListGroups) -> Sequence[ListedGroup]:

@@ -111,6 +111,7 @@ class Dispatcher:
         self._lease = lease
         self._clock = clock
         self._handlers: dict[type[Question[Any]], Callable[[Any], Awaitable[Any]]] = {}
+        self._arrivals: dict[type[Question[Any]], Callable[[Any], Awaitable[None]]] = {}
 
     def add(self, *owners: object) -> None:
         """Answer questions with the `@handler` methods of these objects from now on."""
@@ -120,6 +121,10 @@ class Dispatcher:
                     self._handlers[kind] = partial(method, owner)
                     if Via.CALL in TABLE[kind].via:
                         self._link.serve(TABLE[kind].call_name, partial(self._answer, kind))
+
+    def add_arrival(self, kind: type[Question[Any]], wait: Callable[[Any], Awaitable[None]]) -> None:
+        """Let `run` call `wait` with such a command after the master's answer, so that a caller reads its own change."""
+        self._arrivals[kind] = wait
 
     def served(self, via: Via) -> dict[str, type[Question[Any]]]:
         """Return the questions that this node answers on this way, by name."""
@@ -148,7 +153,10 @@ class Dispatcher:
         if isinstance(question, SignedQuestion):
             question = replace(question, asked_by=who[:128])
         if TABLE[type(question)].via is Via.MASTER:
-            return await self.ask_master(question)
+            answer = await self.ask_master(question)
+            if wait := self._arrivals.get(type(question)):
+                await wait(question)
+            return answer
         return await self.ask(self._link.node_name, question)
 
     async def ask_master(self, question: Question[A]) -> A:

@@ -52,9 +52,8 @@ BASE_FILE = "queue/shared-base.json"
 MAX_LOGGED = 50
 """Files that one round names in the log. Halved: an operator sees fewer causes. Doubled: a bad folder fills the log."""
 
-ARRIVES_WITHIN_S = 2.0
-"""Time for a confirmed change to reach this node. Halved: the caller of a busy node may read the old file. Doubled: each
-change waits longer on a node whose disk fails."""
+ARRIVES_WITHIN_S = 4.0
+"""Time for a confirmed change to reach this node, also over a slow link. After it, the caller may read the old file."""
 
 FINISH_WITHIN_S = 2.0
 """Time for the last edits of a master that stops. Halved: they may be lost with a slow engine. Doubled: a node without a

@@ -16,7 +16,6 @@ from garrison.api.ruleset.items import malformed_line
 from garrison.cluster import roles as membership
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.journal.commands import JournalCommands
-from garrison.cluster.questions.groups import AddGroup, RemoveGroup
 from garrison.fabric.dispatcher import handler
 from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground.errors import Fault, PeerError, Refused, RuleError
@@ -76,11 +75,7 @@ class ApiCluster:
 
     async def do(self, question: Question[A], who: str, *, is_noted: bool = True) -> A:
         """Run a command of the tools for `who`. A change is recorded in the journal unless `is_noted` is False."""
-        answer = await (self._journal if is_noted else self._parts.dispatcher).run(question, who)
-        if isinstance(question, AddGroup | RemoveGroup):
-            path, is_added = f"etc/shared/{question.group}/agent.conf", isinstance(question, AddGroup)
-            await self._parts.shared.until_here(path, lambda here: bool(here) == is_added)
-        return answer
+        return await (self._journal if is_noted else self._parts.dispatcher).run(question, who)
 
     # -- files --------------------------------------------------------------------------------------------------------
 
