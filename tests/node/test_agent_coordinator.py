@@ -33,7 +33,12 @@ class Agents:
 @pytest.mark.parametrize("epochs_ahead", [0, 1])
 @pytest.mark.parametrize(
     ("answer", "is_released", "holder"),
-    [(b"ok", True, "w1"), (b"ok", False, "m2"), (CANNOT_SEND, True, "m2")],
+    [
+        (b"ok", True, "w1"),
+        (b"err Unrecognized command", True, "w1"),
+        (b"ok", False, "m2"),
+        (CANNOT_SEND, True, "m2"),
+    ],
 )
 def test_a_late_report_leaves_the_agent_on_the_node_where_it_answers(
     answer: bytes, is_released: bool, holder: str, epochs_ahead: int

@@ -9,16 +9,23 @@ Source: spec/agent-channel.md 3.7, 7.1.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
+from functools import partial
 
 from garrison.channel.peer_server import Peer
-from garrison.channel.request_client import CANNOT_SEND, NO_SLOT, Requests
+from garrison.channel.request_client import FAILURES, Requests
 from garrison.ground.clock import Clock
 from garrison.ground.tasks import TaskSet, first_of
 
 ANSWER_WITHIN_S = 3.5
 """Time for five attempts of the kernel. Halving it cuts agents on lossy lines; doubling it delays agents that
 return."""
+
+
+async def agent_answers(ask: Callable[[str, bytes], Coroutine[None, None, bytes]], clock: Clock) -> bool:
+    """True when the agent answers a request within `ANSWER_WITHIN_S`. `ask` sends a payload to one of its modules."""
+    answer = (await first_of(ask("agent", b"getstate"), clock.sleep(ANSWER_WITHIN_S))).result()
+    return answer is not None and answer not in FAILURES
 
 
 class ConnectionChecks:
@@ -51,17 +58,9 @@ class ConnectionChecks:
         return True
 
     async def _is_alive(self, identity: str, peer: Peer) -> bool:
-        waits, asked_at = TaskSet("check.wait"), self._clock.monotonic()
-        try:
-            asking = self._requests.ask(identity, peer.send, "agent", b"getstate", is_udp=False)
-            question = waits.start(asking, name="question")
-            limit = waits.start(self._clock.sleep(ANSWER_WITHIN_S), name="limit")
-            if await first_of(question, limit) is question and question.result() not in (
-                CANNOT_SEND,
-                NO_SLOT,
-            ):
-                return True
-            await limit
-        finally:
-            await waits.end()
+        asked_at = self._clock.monotonic()
+        if await agent_answers(partial(self._requests.ask, identity, peer.send, is_udp=False), self._clock):
+            return True
+        if (rest_s := asked_at + ANSWER_WITHIN_S - self._clock.monotonic()) > 0:
+            await self._clock.sleep(rest_s)  # the request failed early, and other signs need their time
         return peer.last_valid_at > asked_at or peer.is_acknowledged()

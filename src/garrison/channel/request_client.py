@@ -23,6 +23,8 @@ CANNOT_SEND = b"err Cannot send request"
 NO_ANSWER = b"err Response timeout"
 TOO_MANY_TRIES = b"err Maximum attempts exceeded"
 NO_SLOT = b"err Internal error"
+FAILURES = frozenset({CANNOT_SEND, NO_ANSWER, TOO_MANY_TRIES, NO_SLOT})
+"""The results of a request without an answer. Any other `err` text is the agent's own answer."""
 
 
 @dataclass(eq=False, slots=True)

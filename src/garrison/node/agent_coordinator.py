@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from garrison.channel.check_client import ANSWER_WITHIN_S
+from functools import partial
+
+from garrison.channel.check_client import agent_answers
 from garrison.cluster.control.agents_serve import ConnectedAgents
 from garrison.cluster.control.first_groups import first_groups
 from garrison.cluster.control.master_proxy import MasterProxy
@@ -11,7 +13,7 @@ from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
 from garrison.fabric.link import ClusterLink
 from garrison.fabric.presence_store import Presence
 from garrison.ground.clock import Clock
-from garrison.ground.tasks import Stop, TaskSet, first_of
+from garrison.ground.tasks import Stop, TaskSet
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
@@ -131,16 +133,11 @@ class AgentCoordinator:
 
         The other node's report may be late: it was written after an outage of the engine, or after that node thawed.
         """
+        ask = partial(agents.send_request, identity)
         try:
-            if own is not None and await self._answers(agents, identity) and await self.may_take(identity):
+            if own is not None and await agent_answers(ask, self._clock) and await self.may_take(identity):
                 self._status_table.reclaim(own)
             elif (status := self._status_table.get(identity)) and status.node != self._link.node_name:
                 agents.served_elsewhere(identity, status.node)
         finally:
             self._contested.discard(identity)
-
-    async def _answers(self, agents: ConnectedAgents, identity: str) -> bool:
-        """Return True when the agent answers a request on its connection to this node."""
-        request = agents.send_request(identity, "agent", b"getstate")
-        answer = (await first_of(request, self._clock.sleep(ANSWER_WITHIN_S))).result()
-        return answer is not None and not answer.startswith(b"err ")
