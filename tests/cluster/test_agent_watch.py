@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from garrison.cluster.status.agent_watch_serve import TAKEOVER_S, AgentWatch
+from garrison.cluster.status.lost_agents import stranded_by
 from garrison.config.model import GlobalConfig
 from garrison.ground.tasks import Stop, start
 from garrison.registry.model import Agent
@@ -143,3 +144,26 @@ async def test_the_next_master_raises_the_alerts_that_are_due_later() -> None:
         a.is_master, b.is_master = True, False
         await passes(clock, TAKEOVER_S * 2)
         assert len(down_addresses) == 1
+
+
+@played
+async def test_an_agent_that_was_sent_away_raises_one_alert_unless_it_reaches_a_node() -> None:
+    clock, alerts = FakeClock(), list[str]()
+    hub = Hub(clock)
+    a, b = (Node(hub, name, clock, alerts) for name in "ab")
+    async with living(clock, a, b):
+        b.is_master = True
+        for identity in ("001", "002"):
+            a.status_table.record_startup(identity, "s1", "v4.14.7")
+            a.status_table.record_sent_away(identity, "s1")
+        await passes(clock, 2)
+        b.status_table.record_startup("002", "s2", "v4.14.7")
+        b.status_table.record_shutdown("002", "s2")
+        await passes(clock, SILENT_S - 10)
+        assert b.status().state == "disconnected" and alerts == []
+        stranded = stranded_by(["a", "b"], b.status_table.all(), lambda identity: WEB)
+        assert {node: agents.named for node, agents in stranded.items()} == {"a": ("001 (web)",), "b": ()}
+        await passes(clock, 20)
+        assert alerts == ["ossec: Agent disconnected: 'web-any'."]
+        await passes(clock, SILENT_S + 10)
+        assert len(alerts) == 1

@@ -108,7 +108,6 @@ class DrainCommands:
         deps, progress = self._deps, self._draining.progress()
         name = deps.link.node_name
         if progress.state == "drained":
-            progress = replace(
-                progress, stranded=stranded_by(name, deps.status_table.all(), deps.registry.agent)
-            )
+            stranded = stranded_by([name], deps.status_table.all(), deps.registry.agent)
+            progress = replace(progress, stranded=stranded[name])
         return replace(progress, node=name, is_master=deps.lease.holder() == name)

@@ -66,7 +66,7 @@ class StatusCommands:
         holder, statuses, absent = deps.lease.holder(), deps.status_table.all(), deps.known_nodes.absent()
         at = self._clock.now().timestamp()
         is_cluster = deps.config.cluster.present and not deps.config.cluster.disabled
-        stranded = [stranded_by(node, statuses, deps.registry.agent) for node in deps.drains.all()]
+        stranded = stranded_by(deps.drains.all(), statuses, deps.registry.agent).values()
         view = ClusterView(
             asked=deps.link.node_name,
             cluster=deps.config.cluster.name if is_cluster else "",

@@ -67,16 +67,17 @@ class StrandedAgents:
 
 
 def stranded_by(
-    node: str, statuses: Iterable[AgentStatus], agent_of: Callable[[str], Agent | None]
-) -> StrandedAgents:
-    """Return the agents that are disconnected since this drained node sent them away."""
-    agents = [
-        agent
-        for status in statuses
-        if status.node == node and status.is_sent_away and (agent := agent_of(status.id)) is not None
-    ]
-    named = sorted(f"{agent.id} ({agent.name})" for agent in agents)[:MAX_NAMED]
-    return StrandedAgents(node=node, count=len(agents), named=tuple(named))
+    nodes: Iterable[str], statuses: Iterable[AgentStatus], agent_of: Callable[[str], Agent | None]
+) -> dict[str, StrandedAgents]:
+    """Return, for each of these drained nodes, the agents that are disconnected since it sent them away."""
+    names: dict[str, list[str]] = {node: [] for node in nodes}
+    for status in statuses:
+        if status.node in names and status.is_sent_away and (agent := agent_of(status.id)) is not None:
+            names[status.node].append(f"{agent.id} ({agent.name})")
+    return {
+        node: StrandedAgents(node=node, count=len(agents), named=tuple(sorted(agents)[:MAX_NAMED]))
+        for node, agents in names.items()
+    }
 
 
 def lost_since(status: AgentStatus, live: Collection[str], left: Mapping[str, float], at: float) -> float:
