@@ -26,7 +26,13 @@ from garrison.registry.model import decode_claim, name_key
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.store import Registry
 from garrison.wire.client_keys import decode_key_file
-from garrison.wire.health_check import AGENTS_WEIGHT, ENROLLMENT_WEIGHT, FRAMED_PING, FRAMED_PONG
+from garrison.wire.health_check import (
+    AGENTS_WEIGHT,
+    BACKUP_WEIGHT,
+    ENROLLMENT_WEIGHT,
+    FRAMED_PING,
+    FRAMED_PONG,
+)
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.memory_fabric import Hub
 from tests.support.ports import free_port
@@ -444,15 +450,15 @@ def test_health_checks_tell_a_running_node_from_one_that_wants_agents(tmp_path: 
         config = auth()
 
         async def answers() -> list[bytes]:
-            requests = (FRAMED_PING, AGENTS_WEIGHT, ENROLLMENT_WEIGHT, b"weight x\n")
+            requests = (FRAMED_PING, AGENTS_WEIGHT, ENROLLMENT_WEIGHT, BACKUP_WEIGHT, b"weight x\n")
             return [await check_health(config.port, request) for request in requests]
 
         async with running(Manager(tmp_path, config)) as manager:
-            assert await answers() == [FRAMED_PONG, b"100%\n", b"100%\n", b""]
+            assert await answers() == [FRAMED_PONG, b"100%\n", b"100%\n", b"100%\n", b""]
             manager.takes_agents = False
-            assert await answers() == [FRAMED_PONG, b"0%\n", b"100%\n", b""]
+            assert await answers() == [FRAMED_PONG, b"0%\n", b"100%\n", b"0%\n", b""]
             manager.takes_agents = manager.is_cut_off = True
-            assert await answers() == [FRAMED_PONG, b"0%\n", b"0%\n", b""]
+            assert await answers() == [FRAMED_PONG, b"0%\n", b"0%\n", b"100%\n", b""]
 
     asyncio.run(play())
 

@@ -71,6 +71,22 @@ def test_a_line_is_an_alert_on_the_next_node_within_15_s(site: Site, fault: str)
         assert [host.log().count(CONNECTED) for host in agents] == connections
 
 
+def test_an_unknown_agent_does_not_delay_the_agents_of_a_dark_master(site: Site) -> None:
+    master, worker = cluster(site)
+    known = agent(site, "known", master.address, worker.address)
+    wait_until_on(site, master, known)
+    stranger = site.agent("stranger", worker.address, options=("--no-scan",))
+    stranger.configure("enrollment", enabled="no")
+    stranger.configure("server", retry_interval="1")
+    (stranger.home / "etc/client.keys").write_text(f"900 stranger any {'ab' * 32}\n")
+
+    master.switch_off()
+    stranger.start()
+    mark = known.write_attack()
+    site.wait(lambda: worker.has_alert(mark), FAILOVER_S, "the alert on the worker")
+    site.wait(lambda: "could not be looked up" in worker.log(), what="the stranger has reached the worker")
+
+
 def test_agents_stay_under_backpressure_and_on_a_congested_link_and_return_after_a_restart(
     site: Site,
 ) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import re
 import time
 import zlib
 from collections.abc import Iterable
@@ -102,9 +103,29 @@ def cut_from_master(site: Site, worker: Host, master: Host) -> None:
     site.network.drop(master.name, f"ip saddr {worker.address}")
 
 
-@pytest.mark.parametrize("balancer", ["nginx", "haproxy", "hand-written hash"])
+def test_new_agents_with_default_settings_pass_one_of_two_workers_that_is_cut_off(site: Site) -> None:
+    master, cut_off, _ = nodes = start_nodes(site, workers=2)
+    site.generated_balancer(master, "nginx")
+    known = make_agents(site, ["a1", "a2", "a3"])
+    places = connect(site, master, known)
+    assert sorted(places.values()) == [node.name for node in nodes]
+    (served,) = [agent for agent in known if places[agent.name] == cut_off.name]
+    cut_from_master(site, cut_off, master)
+    site.watch(lambda: "Lost connection" not in served.log(), for_s=25, what="the worker keeps its agent")
+    deadline = time.monotonic() + 60
+    new = [site.agent(f"n{number}", site.host("lb").address) for number in range(1, 5)]
+    for agent in new:
+        agent.start()
+        site.wait(lambda agent=agent: "Valid key received" in agent.log(), what=f"{agent.name} has a key")
+    wait_for_lines(site, new, [master, nodes[2]], within_s=deadline - time.monotonic())
+    wait_for_lines(site, [served], [cut_off], within_s=10)
+    assert "Lost connection" not in served.log()
+    assert "Invalid ID" not in cut_off.log() and "delete client.keys" not in cut_off.log()
+
+
+@pytest.mark.parametrize("balancer", ["haproxy", "hand-written hash"])
 def test_new_agents_pass_a_worker_that_is_cut_off_and_its_own_agents_stay(site: Site, balancer: str) -> None:
-    master, worker = start_nodes(site, internal="garrison.acceptors=2\n" if balancer == "nginx" else "")
+    master, worker = start_nodes(site, internal="" if balancer == "haproxy" else "garrison.acceptors=2\n")
     if balancer == "hand-written hash":
         start_hand_written(site, "hash $remote_addr consistent;", [master, worker])
     else:
@@ -135,13 +156,19 @@ def test_haproxy_keeps_the_agents_of_a_full_node_and_moves_those_of_a_frozen_one
     wait_for_lines(site, [served], [master], within_s=20)
 
 
-def test_haproxy_passes_known_agents_while_all_nodes_are_cut_off(site: Site) -> None:
+def test_haproxy_passes_known_agents_while_all_nodes_are_cut_off_and_still_moves_them_later(
+    site: Site,
+) -> None:
     master, worker = start_nodes(site)
     site.generated_balancer(master, "haproxy")
     agents = make_agents(site, ["a1", "a2"], STOCK)
     assert set(connect(site, master, agents).values()) == {"m1", "w1"}
     master.switch_off()
     wait_for_lines(site, agents, [worker], within_s=20)
+    master.switch_on()
+    site.wait_for_cluster(master, worker)
+    worker.freeze()
+    wait_for_lines(site, agents, [master], within_s=20)
 
 
 def test_agents_leave_a_frozen_node_behind_nginx(site: Site) -> None:
@@ -151,6 +178,17 @@ def test_agents_leave_a_frozen_node_behind_nginx(site: Site) -> None:
     assert set(connect(site, master, agents).values()) == {"m1", "w1", "w2"}
     workers[0].freeze()
     wait_for_lines(site, agents, [master, workers[1]], within_s=60)
+
+
+def test_stock_agents_leave_a_dark_node_when_the_host_of_nginx_retransmits_less(site: Site) -> None:
+    master, worker = start_nodes(site)
+    balancer = site.generated_balancer(master, "nginx")
+    (advice,) = re.findall(r"sysctl \S+", (balancer.home / "balancer.conf").read_text())
+    assert balancer.run(*advice.split()).returncode == 0
+    agents = make_agents(site, ["a1", "a2"], STOCK)
+    assert set(connect(site, master, agents).values()) == {"m1", "w1"}
+    worker.switch_off()
+    wait_for_lines(site, agents, [master], within_s=35)
 
 
 def test_rebalance_stops_at_a_hash_and_a_drain_names_the_agent_without_a_node(site: Site) -> None:

@@ -151,6 +151,25 @@ def test_asking_again_after_a_lost_answer_gives_the_same_agent(tmp_path: Path) -
     asyncio.run(scene())
 
 
+def test_a_failed_lookup_counts_only_for_an_agent_that_may_be_new(tmp_path: Path) -> None:
+    async def scene() -> None:
+        hub = Hub()
+        node = Node(hub, tmp_path, "one")
+        async with running(node):
+            for name in ("retired", "web01"):
+                await node.registry.enroll(order(name))
+            await node.registry.remove("001", purge=True)
+            assert await node.registry.find("900") is None
+            await node.clock.advance(2)
+            hub.cut_all()
+            for identity, failures in (("001", 0), ("900", 0), ("003", 1)):
+                with pytest.raises(EngineAway):
+                    await node.registry.find(identity)
+                assert node.registry.lookup.failures == failures, identity
+
+    asyncio.run(scene())
+
+
 def test_without_the_engine_known_agents_stay_and_nobody_enrolls(tmp_path: Path) -> None:
     async def scene() -> None:
         hub = Hub()

@@ -191,10 +191,13 @@ class EnrollmentServer:
             listener.listen(BACKLOG)
             self._log_start()
 
-    def _close_if_cut_off(self) -> None:
+    def is_health_checked(self) -> bool:
+        """True while a balancer sends health checks to this port."""
         checked_at = self._checked_at
-        is_checked = checked_at is not None and self._deps.clock.monotonic() - checked_at < CHECKED_WITHIN_S
-        if self._deps.is_cut_off() and not is_checked:
+        return checked_at is not None and self._deps.clock.monotonic() - checked_at < CHECKED_WITHIN_S
+
+    def _close_if_cut_off(self) -> None:
+        if self._deps.is_cut_off() and not self.is_health_checked():
             self._must_close.set()
 
     async def _answer_health_check(self, connection: socket.socket) -> None:
@@ -210,6 +213,8 @@ class EnrollmentServer:
         if request == health_check.FRAMED_PING:
             self._checked_at = deps.clock.monotonic()
             connection.send(health_check.FRAMED_PONG)
+        elif request == health_check.BACKUP_WEIGHT:
+            connection.send(health_check.encode_weight(is_wanted=deps.takes_agents()))
         elif request in health_check.REQUESTS:
             is_open = deps.takes_agents() if request == health_check.AGENTS_WEIGHT else not self.fault()
             connection.send(health_check.encode_weight(is_wanted=is_open and not deps.is_cut_off()))

@@ -49,6 +49,7 @@ def make_admission(node: Node) -> Admission | None:
         engine_works=lambda: not is_cut_off(node),
         publish=lambda reason: node.presence.change(closed=reason),
         failed_lookups=lambda: node.registry.lookup.failures,
+        is_health_checked=lambda: node.enrollment is not None and node.enrollment.is_health_checked(),
     )
 
 

@@ -35,13 +35,21 @@ class AgentLookup:
         self._unknown: OrderedDict[str, float] = OrderedDict()
         self.limit = RateLimit(burst=LOOKUPS_PER_S, per_s=LOOKUPS_PER_S)
         self.failures = 0
-        """The number of lookups that the engine did not answer."""
+        """The number of lookups that the engine did not answer, for agents that may have enrolled at another node since.
+
+        An old id does not count, nor an agent that the engine has called unknown, because no node would take them.
+        """
 
     async def find(self, identity: str) -> Agent | None:
         """The live agent of that id; None when there is none. `FabricError` when the engine cannot be asked now."""
-        if (agent := self._table.agent(identity)) is not None or not identity.isdigit() or len(identity) > 8:
+        if (
+            (agent := self._table.agent(identity)) is not None
+            or not identity.isdecimal()
+            or len(identity) > 8
+        ):
             return agent
-        return await self._look_up(f"id:{identity}", partial(self._read_agent, identity))
+        is_old = int(identity) <= self._table.highest_id
+        return await self._look_up(f"id:{identity}", partial(self._read_agent, identity), is_old=is_old)
 
     async def find_address(self, ip: str) -> Agent | None:
         """The live agent with exactly this single address; otherwise as `find`."""
@@ -60,7 +68,9 @@ class AgentLookup:
         agent = model.decode_agent(record.value, record.revision)
         return agent if claim_key in model.claims_of(agent) and not agent.removed else None
 
-    async def _look_up(self, key: str, read: Callable[[], Awaitable[Agent | None]]) -> Agent | None:
+    async def _look_up(
+        self, key: str, read: Callable[[], Awaitable[Agent | None]], *, is_old: bool = False
+    ) -> Agent | None:
         now, unknown_since = self._clock.monotonic(), self._unknown.get(key)
         if unknown_since is not None and now - unknown_since < UNKNOWN_FOR_S:
             return None
@@ -70,7 +80,8 @@ class AgentLookup:
             self._sync.demand_attached()
             agent = await read()
         except FabricError:
-            self.failures += 1
+            if not is_old and unknown_since is None:
+                self.failures += 1
             raise
         if agent is None:
             self._note_unknown(key)

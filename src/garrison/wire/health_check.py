@@ -3,6 +3,7 @@
     05 00 00 00 "#ping"      05 00 00 00 "#pong"     the node runs
     "weight agents\\n"        "100%\\n" or "0%\\n"       whether it shall get new agents
     "weight enrollment\\n"    the same                whether it shall get enrollments
+    "weight backup\\n"        the same                whether it takes known agents, also while it is cut off
 
 The weights are answers to HAProxy's `agent-check`. The agents' port cannot answer for a node that keeps its agents but
 takes no new ones, because such a node closes that port. Source: docs/balancers.md.
@@ -14,9 +15,11 @@ from garrison.wire.agent_frame import encode_frame
 from garrison.wire.agent_message import PING, PONG
 
 FRAMED_PING, FRAMED_PONG = encode_frame(PING), encode_frame(PONG)
-AGENTS_WEIGHT, ENROLLMENT_WEIGHT = b"weight agents\n", b"weight enrollment\n"
+AGENTS_WEIGHT = b"weight agents\n"
+ENROLLMENT_WEIGHT = b"weight enrollment\n"
+BACKUP_WEIGHT = b"weight backup\n"
 
-REQUESTS = (FRAMED_PING, AGENTS_WEIGHT, ENROLLMENT_WEIGHT)
+REQUESTS = (FRAMED_PING, AGENTS_WEIGHT, ENROLLMENT_WEIGHT, BACKUP_WEIGHT)
 
 
 def is_incomplete(data: bytes) -> bool:

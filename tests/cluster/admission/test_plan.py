@@ -145,10 +145,11 @@ def test_an_unknown_disk_closes_nothing(tmp_path: Path) -> None:
 
 def test_a_node_that_is_cut_off_closes_after_a_failed_lookup_and_opens_between(tmp_path: Path) -> None:
     async def play() -> None:
-        clock, server, is_cut_off, failures = FakeClock(), FakeServer(), False, 0
+        clock, server, is_cut_off, is_checked, failures = FakeClock(), FakeServer(), False, False, 0
         admission = Admission(
             server, tmp_path, AdmissionLimits(low_disk_bytes=0), clock, outputs_work=lambda: True,
             engine_works=lambda: not is_cut_off, publish=lambda text: None, failed_lookups=lambda: failures,
+            is_health_checked=lambda: is_checked,
         )  # fmt: skip
 
         async def closed_seconds(count: int, failures_per_s: int) -> list[int]:
@@ -163,7 +164,11 @@ def test_a_node_that_is_cut_off_closes_after_a_failed_lookup_and_opens_between(t
 
         assert await closed_seconds(5, failures_per_s=1) == [], "a slow engine closes nothing"
         is_cut_off = True
+        assert await closed_seconds(20, failures_per_s=1) == [], "the agents of a dead master arrive first"
         assert await closed_seconds(100, failures_per_s=0) == [], "known agents get in"
+        is_checked = True
+        assert await closed_seconds(40, failures_per_s=1) == [], "HAProxy has no better node"
+        is_checked = False
         assert await closed_seconds(40, failures_per_s=1) == [*range(15), *range(35, 40)]
         is_cut_off = False
         assert await closed_seconds(1, failures_per_s=0) == []

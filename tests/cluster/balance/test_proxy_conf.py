@@ -120,7 +120,8 @@ def test_nginx_listens_for_datagrams_only_where_a_node_takes_them() -> None:
 
 def test_haproxy_ends_connections_only_where_the_check_outlives_a_drain() -> None:
     lines = haproxy_conf(NODES, BalancerOptions()).splitlines()
-    (ending,) = [line for line in lines if "on-marked-down shutdown-sessions" in line]
+    ending, backup = [line for line in lines if "on-marked-down shutdown-sessions" in line]
+    assert " backup track worker-1 " in backup and backup.endswith('agent-send "weight backup\\n"')
     assert "server worker-1 " in ending and "check port 1515 " in ending
 
 

@@ -33,8 +33,8 @@ CUT_OFF_CLOSED_S = 15.0
 after 10 s by default, and a balancer passes a refused connection to another node."""
 
 CUT_OFF_OPEN_S = 20.0
-"""The port then stays open for this time, so that the agents that the node knows get in also when all nodes are cut off.
-It is longer than one `retry_interval` and nginx's `fail_timeout` together."""
+"""The port stays open for this time before each closing, so that known agents get in also when all nodes are cut off.
+It is longer than the failover of a Garrison agent, and than one `retry_interval` and nginx's `fail_timeout` together."""
 
 
 class Reason(Enum):
@@ -126,9 +126,11 @@ def _cut_off(condition: NodeCondition) -> bool:
     return condition.now - condition.lookup_failed_at < CUT_OFF_CLOSED_S
 
 
-def may_close_for_lookup(last_closed_at: float | None, now: float) -> bool:
+def may_close_for_lookup(cut_off_at: float, last_closed_at: float | None, now: float) -> bool:
     """Return True when a failed lookup may close the port of a node that is cut off.
 
-    Anybody can cause a failed lookup, so the port opens for known agents between two closings.
+    Anybody can cause a failed lookup, and the node cannot tell whether the others still work. Known agents therefore come
+    first: the fault that cut this node off may have ended their own node, so they arrive at the beginning.
     """
-    return last_closed_at is None or now - last_closed_at >= CUT_OFF_CLOSED_S + CUT_OFF_OPEN_S
+    open_since = cut_off_at if last_closed_at is None else last_closed_at + CUT_OFF_CLOSED_S
+    return now - open_since >= CUT_OFF_OPEN_S

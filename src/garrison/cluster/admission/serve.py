@@ -57,10 +57,12 @@ class Admission:
         engine_works: Callable[[], bool],
         publish: Callable[[str], None],
         failed_lookups: Callable[[], int] = lambda: 0,
+        is_health_checked: Callable[[], bool] = lambda: False,
     ) -> None:
         """`publish` gets the reasons for the other nodes to see; an empty text when the node is open.
 
-        `failed_lookups` counts the agents that could not be looked up since the start.
+        `failed_lookups` counts the new agents that could not be looked up since the start. They close no port while
+        `is_health_checked`, because that balancer passes a node that is cut off unless all nodes are.
         """
         self._server = server
         self._logs = logs
@@ -70,6 +72,7 @@ class Admission:
         self._engine_works = engine_works
         self._publish = publish
         self._failed_lookups = failed_lookups
+        self._is_health_checked = is_health_checked
         self._seen_failed_lookups = 0
         self._lookup_failed_at: float | None = None
         self._reasons: tuple[Reason, ...] = ()
@@ -130,7 +133,11 @@ class Admission:
         else:
             if self._engine_away_since is None:
                 self._engine_away_since = now
-            if self._seen_failed_lookups > seen_before and may_close_for_lookup(self._lookup_failed_at, now):
+            if (
+                self._seen_failed_lookups > seen_before
+                and not self._is_health_checked()
+                and may_close_for_lookup(self._engine_away_since, self._lookup_failed_at, now)
+            ):
                 self._lookup_failed_at = now
         return NodeCondition(
             now=now,

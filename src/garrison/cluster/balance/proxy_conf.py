@@ -125,6 +125,8 @@ events {{
 stream {{
     # Agents: long connections.
     # A node that refuses once is left out for 5 seconds; the connection goes to another one.
+    # nginx has no health check. It ends the connections of a node that is switched off only when the kernel gives up:
+    # after 15 minutes, or after 13 seconds with this command on its host: sysctl net.ipv4.tcp_retries2=5
     upstream garrison_agents {{
         # all workers share the turn and the failures
         zone garrison_agents 256k;
@@ -298,7 +300,9 @@ def _haproxy_agent_server(node: BalancedNode, server_id: int, how: BalancerOptio
 
 
 def _haproxy_backup(node: BalancedNode, server_id: int, how: BalancerOptions) -> str:
-    options = f"id {server_id} check backup"
+    """Return the second line of a node. Its connections outlast the outage, so they must end with the node too."""
+    weight = _haproxy_weight_check(node, health_check.BACKUP_WEIGHT)
+    options = f"id {server_id} backup track {node.name} on-marked-down shutdown-sessions {weight}"
     return _haproxy_server(node, f"{node.name}:backup", node.agent_port, options, how) + "\n"
 
 
