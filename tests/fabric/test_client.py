@@ -11,8 +11,9 @@ from typing import Any
 
 import pytest
 
+from garrison.fabric.bucket_store import MAX_UNPACED_ENTRIES
 from garrison.fabric.client import EngineLink
-from garrison.fabric.link import Bucket, BucketEntry, CaughtUp, Removed
+from garrison.fabric.link import Bucket, BucketEntry, BucketWrite, CaughtUp, Removed
 from garrison.ground.clock import SystemClock
 from garrison.ground.entropy import SystemEntropy
 from garrison.ground.errors import EngineAway, FabricError, GarrisonError, NodeAway
@@ -222,5 +223,31 @@ def test_the_writer_of_a_large_file_makes_its_own_member_the_leader(tmp_path: Pa
                 content = os.urandom(1 << 20)
                 assert await store.get(await store.put(content)) == content
                 assert await until(leader) == follower.settings.node_name
+
+    asyncio.run(play())
+
+
+def test_a_large_table_that_changes_while_it_is_read_arrives_whole_and_in_order(tmp_path: Path) -> None:
+    async def play() -> None:
+        async with engines(tmp_path) as members, linked(members[0], "one") as link:
+            bucket = await link.bucket("agents")
+            keys = [f"agent{number}" for number in range(2 * MAX_UNPACED_ENTRIES)]
+            for first in range(0, len(keys), 50):
+                await bucket.write(
+                    [BucketWrite(key=key, value=b"old", revision=0) for key in keys[first : first + 50]]
+                )
+            values, revisions = {}, []
+            async for change in bucket.watch(Stop()):
+                if isinstance(change, CaughtUp):
+                    break
+                if not revisions:
+                    await bucket.put(keys[0], b"new")
+                    await bucket.put(keys[-1], b"new")
+                    await bucket.delete(keys[-2])
+                revisions.append(change.revision)
+                values[change.key] = change.value if isinstance(change, BucketEntry) else None
+            present = {key: value for key, value in values.items() if value}
+            assert present == dict.fromkeys(keys[:-2], b"old") | {keys[0]: b"new", keys[-1]: b"new"}
+            assert revisions == sorted(set(revisions))
 
     asyncio.run(play())

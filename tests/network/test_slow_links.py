@@ -128,3 +128,18 @@ def test_a_worker_without_a_member_connects_to_a_member_of_its_own_site(site: Si
         worker.stop()
     assert set(re.findall(r"Connected to the cluster engine at ([\d.]+)", worker.log())) == {master.address}
     assert "not a node" not in near.log() + far.log()
+
+
+def test_a_new_distant_worker_stays_in_the_cluster_while_it_reads_many_agents(site: Site) -> None:
+    master = site.manager("m", "--nodes", "192.0.2.1")
+    worker = site.manager("w", "--node-type", "worker", "--nodes", master.address)
+    site.start(master)
+    keys, count = site.folder / "client.keys", 12_000
+    keys.write_text("".join(f"{n:03d} host{n} any {os.urandom(32).hex()}\n" for n in range(1, count + 1)))
+    assert master.garrison("import-keys", str(keys)).returncode == 0
+    site.network.limit_rate("w", "2mbit")
+    worker.start()
+    site.wait(lambda: "w" in master.nodes())
+    site.watch(lambda: "w" in master.nodes(), for_s=18, what="the worker's presence")
+    site.wait(lambda: len(worker.ask("agents", nodes=[], statuses=[])) > count)
+    assert worker.ask("status")["problems"] == []

@@ -25,6 +25,7 @@ import nats.js.errors
 import orjson
 from nats.aio.msg import Msg
 from nats.js.api import (
+    ConsumerInfo,
     DiscardPolicy,
     RawStreamMsg,
     StorageType,
@@ -58,7 +59,9 @@ from garrison.fabric.stream_load import (
     consumer_config,
     delivery,
     end_consumer,
+    is_idle,
     present_entries,
+    read_backlog,
     without_ghosts,
 )
 from garrison.fabric.stream_sink import Message, store_messages
@@ -78,6 +81,9 @@ thousands of agents a day keeps twice as many small entries."""
 MARKER_S = 60.0
 """Time for which the engine remembers that an entry expired. Halved: a watch that was interrupted for longer reads more.
 Doubled: more small entries."""
+
+MAX_UNPACED_ENTRIES = 500
+"""A watch that begins with more entries reads them in pages, so that leases pass between them on a slow link."""
 
 _EXPECTED = "Nats-Expected-Last-Subject-Sequence"
 _CONFLICT_PAUSES_S = (0.0, 0.02, 0.04, 0.08, 0.16, 0.32, 0.64, 1.28)
@@ -284,8 +290,11 @@ class EngineBucket:
                 session = made.result()
                 if begins is not None and not await begins():
                     return
-                present = await self._keys(session) if after else set()
-                since, after = after, 0
+                since, after = (
+                    after,
+                    0,
+                )  # the list of keys is one message, which a slow link may never deliver
+                present = await self._keys(session) if since else set()
                 async with aclosing(self._follow(session, stop, since)) as changes:
                     async for change in without_ghosts(changes, delivered, present):
                         yield change
@@ -317,29 +326,45 @@ class EngineBucket:
 
         Ends when the consumer is lost or silent, or at `stop`.
         """
-        feed = MessageFeed(start(first_of(session.lost.wait(), stop.wait()), name="fabric.ending"))
-        inbox = session.client.new_inbox()
-        consumer, subscription = "", None
+        stream, subjects = str(self._config.name), f"{self._prefix}*"
+        ending = start(first_of(session.lost.wait(), stop.wait()), name="fabric.ending")
+        feed, inbox = MessageFeed(ending), session.client.new_inbox()
+        consumer, subscription, paged_to = "", None, 0
         try:
+            info = await self._add_consumer(session, inbox, after)  # it sends nothing before the subscription
+            if (info.num_pending or 0) > MAX_UNPACED_ENTRIES:
+                await end_consumer(session, stream, info.name, None)
+                transfers = self._connection.transfers
+                async with aclosing(
+                    read_backlog(session, transfers, MessageFeed(ending), stream, subjects, after)
+                ) as backlog:
+                    async for paged_to, message in backlog:
+                        if (change := self._change(message, paged_to)) is not None:
+                            yield change
+                info = await self._add_consumer(session, inbox, paged_to or after)
+            consumer = info.name
             with session.operation(f"watching {self._name}"):
                 subscription = await session.client.subscribe(inbox, cb=feed.take)
-                try:
-                    info = await session.streams.add_consumer(
-                        str(self._config.name), consumer_config(inbox, f"{self._prefix}*", after)
-                    )
-                except nats.js.errors.NotFoundError as error:
-                    self._made_in = None
-                    raise nats.js.errors.NoStreamResponseError from error
-            consumer = info.name
-            already = info.delivered.consumer_seq if info.delivered is not None else 0
-            awaited = (info.num_pending or 0) + already
-            async with aclosing(self._read(session, feed, awaited)) as changes:
+            async with aclosing(self._read(session, feed, info.num_pending or 0)) as changes:
                 async for change in changes:
-                    yield change
+                    if (
+                        isinstance(change, CaughtUp) or change.revision > paged_to
+                    ):  # this replica may be behind
+                        yield change
         finally:
             await feed.end()
             if subscription is not None:
-                await end_consumer(session, str(self._config.name), consumer, subscription)
+                await end_consumer(session, stream, consumer, subscription)
+
+    async def _add_consumer(self, session: EngineSession, inbox: str, after: int) -> ConsumerInfo:
+        with session.operation(f"watching {self._name}"):
+            try:
+                return await session.streams.add_consumer(
+                    str(self._config.name), consumer_config(inbox, f"{self._prefix}*", after)
+                )
+            except nats.js.errors.NotFoundError as error:
+                self._made_in = None
+                raise nats.js.errors.NoStreamResponseError from error
 
     async def _read(
         self, session: EngineSession, feed: MessageFeed, awaited: int
@@ -352,6 +377,9 @@ class EngineBucket:
             if status is not None:
                 if status != "100" or not await answer_control(session, message, received):
                     return
+                if not is_caught_up and is_idle(message):  # the awaited entries have expired
+                    is_caught_up = True
+                    yield CaughtUp()
                 continue
             revision, consumed, pending = delivery(message.reply)
             if consumed != received + 1:

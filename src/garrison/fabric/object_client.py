@@ -19,12 +19,10 @@ import nats.errors
 import nats.js.errors
 from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
-from nats.js.api import AckPolicy, ConsumerConfig, ConsumerInfo, DeliverPolicy
 
 from garrison.fabric.session_client import READY_WAIT_S, EngineSession
-from garrison.fabric.stream_load import END_WITHIN_S, delivery, end_consumer
+from garrison.fabric.stream_load import END_WITHIN_S, add_pull_consumer, delivery, end_consumer
 from garrison.fabric.transfer_client import Chunk
-from garrison.fabric.transfer_window import MAX_TIMEOUT_S
 from garrison.ground.errors import EngineAway, FabricError
 from garrison.ground.tasks import run_all
 
@@ -37,9 +35,7 @@ CHUNK_BYTES = 16 << 10
 """One message of an object. Other messages wait behind it: for one second at 128 kbit/s. 0.3.0 wrote 128 KiB."""
 
 MIN_LOCAL_BYTES = 256 << 10
-MAX_PLACEMENTS = 12
-"""The engine puts a consumer on a random member. The reader of a larger object tries this often to get the member that
-it is connected to, so that the object does not cross a slow link again. Its writer makes that member the leader."""
+"""An object of this size is read from the connected member, and written with that member as the leader."""
 
 MAX_LAG = 2
 """Entries by which a member may be behind before a writer waits. Replication has no flow control, and all tables share
@@ -81,32 +77,16 @@ class ObjectReader:
                 future.set_result(message)
 
         with session.operation(f"reading from {self._stream}"):
-            consumer = await self._place_consumer(session)
+            after, is_near = (
+                self._sequences[-1] if self._sequences else 0,
+                self._size_bytes >= MIN_LOCAL_BYTES,
+            )
+            consumer = await add_pull_consumer(session, self._stream, self._subject, after, is_near=is_near)
             self._open = (
                 session,
                 consumer.name,
                 await session.client.subscribe(session.client.new_inbox(), cb=take),
             )
-
-    async def _place_consumer(self, session: EngineSession) -> ConsumerInfo:
-        config = ConsumerConfig(
-            deliver_policy=DeliverPolicy.BY_START_SEQUENCE,
-            opt_start_seq=self._sequences[-1] + 1 if self._sequences else 1,
-            ack_policy=AckPolicy.NONE,
-            filter_subject=self._subject,
-            inactive_threshold=2 * MAX_TIMEOUT_S,
-            mem_storage=True,
-            num_replicas=1,
-        )
-        consumer = await session.streams.add_consumer(self._stream, config)
-        for _ in range(MAX_PLACEMENTS if self._size_bytes >= MIN_LOCAL_BYTES else 0):
-            if consumer.cluster is None or consumer.cluster.leader in (None, session.client.server_name):
-                break
-            _, consumer = await asyncio.gather(
-                session.streams.delete_consumer(self._stream, consumer.name),
-                session.streams.add_consumer(self._stream, config),
-            )
-        return consumer
 
     async def move(self, offset: int, length: int, timeout_s: float) -> Chunk:
         """See `transfer_client.Move`. The calls come in the order of their offsets."""

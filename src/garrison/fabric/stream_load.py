@@ -12,10 +12,13 @@ from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, suppress
 
 from nats.aio.msg import Msg
-from nats.js.api import AckPolicy, ConsumerConfig, DeliverPolicy
+from nats.aio.subscription import Subscription
+from nats.js.api import AckPolicy, ConsumerConfig, ConsumerInfo, DeliverPolicy
 
 from garrison.fabric.link import BucketEntry, CaughtUp, Change, Removed
 from garrison.fabric.session_client import OPERATION_TIMEOUT_S, EngineSession
+from garrison.fabric.transfer_client import ENGINE, Transfers
+from garrison.fabric.transfer_window import MAX_TIMEOUT_S
 from garrison.ground.errors import EngineAway, FabricError
 from garrison.ground.tasks import start
 
@@ -35,6 +38,13 @@ dead consumers use memory for longer."""
 END_WITHIN_S = 0.25
 """Wait for the deletion of a consumer, which a member without a majority never confirms. Halved: a node that stops may
 leave consumers until they expire. Doubled: each stage of the last member's stop takes as much longer."""
+
+MAX_PLACEMENTS = 12
+"""The engine puts a consumer on a random member. A reader of much data tries this often to get the member that it is
+connected to, so that the data does not cross a slow link again."""
+
+_OVERHEAD_BYTES = 200
+"""Subject, reply subject and headers of one message on the connection."""
 
 
 def delivery(reply: str) -> tuple[int, int, int]:
@@ -103,6 +113,79 @@ def consumer_config(inbox: str, subjects: str, after: int) -> ConsumerConfig:
     )
 
 
+async def add_pull_consumer(
+    session: EngineSession, stream: str, subjects: str, after: int, *, is_near: bool = True
+) -> ConsumerInfo:
+    """A consumer that sends on request; with `is_near`, on the connected member if possible. Call it in an operation."""
+    config = ConsumerConfig(
+        deliver_policy=DeliverPolicy.BY_START_SEQUENCE,
+        opt_start_seq=after + 1,
+        ack_policy=AckPolicy.NONE,
+        filter_subject=subjects,
+        inactive_threshold=2 * MAX_TIMEOUT_S,
+        mem_storage=True,
+        num_replicas=1,
+    )
+    consumer = await session.streams.add_consumer(stream, config)
+    for _ in range(MAX_PLACEMENTS if is_near else 0):
+        if consumer.cluster is None or consumer.cluster.leader in (None, session.client.server_name):
+            break
+        _, consumer = await asyncio.gather(
+            session.streams.delete_consumer(stream, consumer.name),
+            session.streams.add_consumer(stream, config),
+        )
+    return consumer
+
+
+async def read_backlog(
+    session: EngineSession, transfers: Transfers, feed: MessageFeed, stream: str, subjects: str, after: int
+) -> AsyncGenerator[tuple[int, Msg], None]:
+    """The present messages of the stream with their sequences, in pages at the pace of the link.
+
+    A consumer that pushes would send megabytes at once, and leases would wait behind them. `EngineAway` when a message
+    is lost, and at the end or silence of `feed`.
+    """
+    consumer, subscription = "", None
+    try:
+        with session.operation(f"reading {stream}"):
+            subscription = await session.client.subscribe(session.client.new_inbox(), cb=feed.take)
+            info = await add_pull_consumer(session, stream, subjects, after)
+        consumer, received, message_bytes = info.name, 0, 2 * _OVERHEAD_BYTES
+        while (left := (info.num_pending or 0) - received) > 0:
+            count = max(1, min(left, transfers.window_bytes(ENGINE) // message_bytes))
+            async with transfers.paced(ENGINE, count * message_bytes):
+                with session.operation(f"reading {stream}"):
+                    await session.client.publish(
+                        f"$JS.API.CONSUMER.MSG.NEXT.{stream}.{consumer}",
+                        b'{"batch":%d,"no_wait":true}' % count,
+                        reply=subscription.subject,
+                    )
+                page = await _read_page(feed, received, count)
+            for entry in page:
+                yield entry
+            if len(page) < count:  # entries were replaced or have expired meanwhile
+                return
+            received += count
+            message_bytes = _OVERHEAD_BYTES + sum(len(message.data) for _, message in page) // count
+    finally:
+        if subscription is not None:
+            await end_consumer(session, stream, consumer, subscription)
+
+
+async def _read_page(feed: MessageFeed, received: int, count: int) -> list[tuple[int, Msg]]:
+    page: list[tuple[int, Msg]] = []
+    while len(page) < count:
+        if (message := await feed.next()) is None:
+            raise EngineAway("the cluster engine stopped sending a table")
+        if message.headers and "Status" in message.headers:
+            break
+        sequence, consumed, _ = delivery(message.reply)
+        if consumed != received + len(page) + 1:
+            raise EngineAway("an entry of a table was lost")
+        page.append((sequence, message))
+    return page
+
+
 async def answer_control(session: EngineSession, message: Msg, received: int) -> bool:
     """Answers flow control; False when a heartbeat shows that messages were lost."""
     headers = message.headers or {}
@@ -113,7 +196,14 @@ async def answer_control(session: EngineSession, message: Msg, received: int) ->
     return last is None or last == str(received)
 
 
-async def end_consumer(session: EngineSession, stream: str, consumer: str, subscription: object) -> None:
+def is_idle(control: Msg) -> bool:
+    """True for the heartbeat of a consumer that has nothing to send."""
+    return not control.reply and "Nats-Consumer-Stalled" not in (control.headers or {})
+
+
+async def end_consumer(
+    session: EngineSession, stream: str, consumer: str, subscription: Subscription | None
+) -> None:
     """Ends the subscription and deletes the consumer. After a failure the engine deletes it later."""
     if session.lost.is_set():
         return
@@ -121,7 +211,8 @@ async def end_consumer(session: EngineSession, stream: str, consumer: str, subsc
     async def forget() -> None:
         try:
             with session.operation("ending a watch"):
-                await subscription.unsubscribe()  # type: ignore[attr-defined]
+                if subscription is not None:
+                    await subscription.unsubscribe()
                 if consumer:
                     await session.streams.delete_consumer(stream, consumer)
         except FabricError:

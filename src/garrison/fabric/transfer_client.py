@@ -204,6 +204,10 @@ class Transfers:
             lane.used_at = self._clock.monotonic()
             lane.freed.set()
 
+    def window_bytes(self, peer: str) -> int:
+        """Return the size of a request that fills the link alone."""
+        return self._lane(peer).window.size_bytes
+
     def _lane(self, peer: str) -> _Lane:
         """An idle lane forgets its measurements, because the link may have changed since."""
         now, lane = self._clock.monotonic(), self._lanes.setdefault(peer, _Lane())
