@@ -327,7 +327,7 @@ class EngineBucket:
         Ends when the consumer is lost or silent, or at `stop`.
         """
         stream, subjects = str(self._config.name), f"{self._prefix}*"
-        ending = start(first_of(session.lost.wait(), stop.wait()), name="fabric.ending")
+        ending = start(_until_lost(session, stop), name="fabric.ending")
         feed, inbox = MessageFeed(ending), session.client.new_inbox()
         consumer, subscription, paged_to = "", None, 0
         try:
@@ -400,6 +400,10 @@ class EngineBucket:
         if _is_tombstone(message.headers):
             return Removed(key=key, revision=revision)
         return BucketEntry(key=key, value=message.data, revision=revision)
+
+
+async def _until_lost(session: EngineSession, stop: Stop) -> None:
+    await first_of(session.lost.wait(), stop.wait())
 
 
 def _is_tombstone(headers: dict[str, str] | None) -> bool:
