@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import sys
+from functools import partial
+from pathlib import Path
+
 import pytest
 
 from tests.network.hosts import must
@@ -97,6 +101,11 @@ def test_after_a_change_of_address_the_start_and_the_status_name_the_line(site: 
         text = done.stdout + done.stderr
         assert done.returncode == status, text
         assert "no entry of <nodes> is this host (192.0.2.7)" in text and f"line {line} of" in text
+    assert "ERROR: no entry of <nodes> is this host" in (master.home / "logs/ossec.log").read_text()
+    health = partial(
+        master.run, sys.executable, str(Path(__file__).parents[2] / "deploy/container/garrison-health")
+    )
+    site.wait(lambda: "no entry of <nodes>" in health().stderr, what="the health check of a container")
     master.configure("cluster", nodes="<node>192.0.2.7</node>")
     assert master.tool("garrison-control", "restart").returncode == 0
     site.wait_until_healthy(master)

@@ -101,3 +101,20 @@ def test_a_cut_off_worker_and_a_closed_port_for_agents_are_named(site: Site) -> 
     assert findings_of(master) == [
         "warning w1: it was at 192.0.2.2 and is not connected, so the paths from it are not checked"
     ]
+
+
+def test_a_wrong_port_a_copied_advertised_address_and_a_rejecting_firewall_are_named(site: Site) -> None:
+    master = site.manager("m1")
+    other = site.manager("m2", "--nodes", master.address)
+    site.start(master)
+    other.configure("cluster", port="1515")
+    assert "another program than a cluster engine answers at 192.0.2.1 port 1515" in str(findings_of(other))
+    other.configure("cluster", port="1516", advertised_addr=master.address)
+    for done in (other.garrison("cluster", "doctor"), other.garrison("node")):
+        assert done.returncode and "<advertised_addr> is 192.0.2.1, but the node m1 answers" in done.stderr
+    conf = other.home / "etc/ossec.conf"
+    conf.write_text(conf.read_text().replace("<advertised_addr>192.0.2.1</advertised_addr>", ""))
+    chain = "add table inet wall; add chain inet wall input { type filter hook input priority 0; }"
+    rule = "add rule inet wall input tcp dport 1516 reject with icmpx admin-prohibited"
+    must(*site.network.words("m1", "nft", f"{chain}; {rule}"))
+    assert "192.0.2.1 port 1516, or a firewall rejects it" in str(findings_of(other))

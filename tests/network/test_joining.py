@@ -60,6 +60,7 @@ def assert_joined(site: Site, master: Host, others: list[Host], before: dict[str
     assert not (master.home / "queue/former").exists()
     status = succeed(master, "cluster", "status")
     assert "node01" not in status
+    assert "CRITICAL" not in master.log()
     for host in others:
         (folder,) = (host.home / "queue/former").iterdir()
         assert f"garrison import-keys {folder}/etc/client.keys" in " ".join(status.split())
@@ -124,3 +125,27 @@ def test_a_worker_keeps_its_data_for_an_empty_master_and_sets_it_aside_for_anoth
     site.wait(other.is_ready)
     restart_in(worker, "worker", other, key=KEY)
     assert_joined(site, other, [worker], before)
+
+
+def test_a_master_gets_its_engine_back_after_a_false_start_and_then_grows_without_an_alarm(
+    site: Site,
+) -> None:
+    (master,) = run_alone(site, "m")
+    worker = site.manager("w", "--node-type", "worker", "--nodes", master.address)
+    members = (worker, site.host("new"), master)
+    fresh = site.manager("new", "--nodes", ",".join(host.address for host in members))
+    before = data_of(master)
+    restart_in(master, "master", *members, key=KEY)
+    site.wait(master.is_ready)
+    restart_in(master, "master", master, key=KEY)
+    site.start(worker)
+    site.wait(lambda: data_of(worker) == before)
+    for host, kind in ((master, "master"), (worker, "worker")):
+        restart_in(host, kind, *members, key=KEY)
+    fresh.start()
+    site.wait_for_cluster(*members)
+    site.wait_until_healthy(*members)
+    for host in members:
+        site.wait(lambda host=host: data_of(host) == before, what=f"the data on {host.name}")
+        assert "CRITICAL" not in host.log() and not (host.home / "queue/former").exists()
+    assert first_password(master.home) and not first_password(fresh.home)

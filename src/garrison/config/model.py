@@ -477,6 +477,16 @@ class ManagerConfig:
     not_honored: tuple[str, ...] = ()
     """The options that are not used as written, such as `<remote><ipv6>`."""
 
+    @property
+    def secure_remote(self) -> RemoteConfig | None:
+        """The `<remote>` block for agents; None on a node that serves no agents."""
+        return next((remote for remote in self.remotes if remote.connection == "secure"), None)
+
+    @property
+    def agent_port(self) -> int:
+        """The port for agents; the default one on a node that serves no agents."""
+        return (self.secure_remote or RemoteConfig()).port
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AgentRespondingConfig:

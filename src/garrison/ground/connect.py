@@ -33,6 +33,19 @@ async def resolve(host: str, port: int) -> list[SocketAddress]:
         records = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
     except socket.gaierror:
         records = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    return _in_turn(records)
+
+
+def addresses_of(host: str) -> tuple[str, ...]:
+    """The addresses that `resolve` returns, in their usual spelling; none for an unknown name. It may block."""
+    try:
+        addresses = _in_turn(socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM))
+        return tuple(socket.getnameinfo(address, socket.NI_NUMERICHOST)[0] for _, address in addresses)
+    except (OSError, UnicodeError):
+        return ()
+
+
+def _in_turn(records: Sequence[tuple[Any, ...]]) -> list[SocketAddress]:
     by_family: dict[socket.AddressFamily, list[SocketAddress]] = {}
     for family, address in dict.fromkeys((record[0], record[4]) for record in records):
         by_family.setdefault(family, []).append((family, address))

@@ -11,7 +11,6 @@ from garrison.channel.ports import AgentServerDependencies
 from garrison.channel.server import AgentServer
 from garrison.cluster.control.master_proxy import MasterProxy
 from garrison.enrollment.server import MAX_CLIENTS, MAX_SILENT, EnrollmentDependencies, EnrollmentServer
-from garrison.node.engine_connection import secure_remote
 from garrison.pipeline.event_counts_store import FIRST_ACCEPTOR, SERVER
 from garrison.wire import node_probe
 from garrison.workers.acceptor.client import AcceptorPool
@@ -22,7 +21,7 @@ if TYPE_CHECKING:
 
 def make_agent_server(node: Node) -> AgentServer | AcceptorPool | None:
     """Return the agents' server in this process or in acceptor processes; None without a `<remote>` for agents."""
-    remote = secure_remote(node.config)
+    remote = node.config.secure_remote
     if remote is None:
         return None
     pipeline = node.analysis.pipeline
@@ -70,7 +69,7 @@ def is_cut_off(node: Node) -> bool:
 
 def make_enrollment(node: Node, master: MasterProxy | None) -> EnrollmentServer | None:
     """Return the enrollment server; None where enrollment is off. `master` enrolls agents for a restricted node."""
-    auth, remote = node.config.auth, secure_remote(node.config)
+    auth, remote = node.config.auth, node.config.secure_remote
     if auth.disabled or not auth.remote_enrollment:
         return None
     deps = EnrollmentDependencies(

@@ -280,6 +280,7 @@ class Node:
         self.analysis.connect(self.responding)
         self.shared.response_table = table_of(self.config.responding)
         self.shared.on_change(self._shared_file_changed)
+        self.registry.sync.is_loss_expected = self.shared.is_loss_expected = self.joining.is_founding
         self.coordinator.follow_changes()
         if self.analysis.process is not None:
             self.registry.on_change(self.analysis.process.agent_changed)
@@ -295,6 +296,8 @@ class Node:
         self.dispatcher.add(*make_command_sets(self, deps), self.history_copies, self.alert_search)
         self.dispatcher.add(self.hosts.replica, self.hosts.replica.snapshots)
         self.api: ApiPart | None = make_api(self, deps)
+        if self.api is not None:
+            self.api.store.is_loss_expected = self.joining.is_founding
         self.control = ControlServer(
             self.home.control_socket, self.dispatcher.served(Via.SOCKET), self.journal.run
         )

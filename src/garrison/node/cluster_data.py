@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from garrison.cluster.keys.worker_claims import WorkerClaims
+from garrison.cluster.network.own_entry import announced_address
 from garrison.fabric.gateway.server import Gateway
 from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
 from garrison.fabric.lease_store import Lease
@@ -27,7 +28,9 @@ def make_presence(node: Node) -> Presence:
     own = make_node_info(node.config, node.loaded.digest, node.placement, node.instance, node.host_name)
     presence = Presence(node.link, node.clock, own)
     if node.placement.follows_route:
-        node.link.on_local_address = lambda address: presence.change(address=address)
+        node.link.on_local_address = lambda address: presence.change(
+            address=announced_address(node.config, node.placement.address, address)
+        )
     return presence
 
 

@@ -13,8 +13,8 @@ from garrison.cluster.balance.load_serve import LoadReport
 from garrison.cluster.balance.serve import Balancer, BalancerDependencies
 from garrison.cluster.drain.commands import neighbors
 from garrison.cluster.drain.serve import Draining
-from garrison.cluster.joining.origin_store import set_foreign_engine_aside
-from garrison.cluster.joining.plan import Place
+from garrison.cluster.joining.origin_store import choose_engine_data
+from garrison.cluster.joining.plan import Place, count_members
 from garrison.cluster.joining.rename_serve import Renaming
 from garrison.cluster.joining.serve import Joining, JoiningDependencies
 from garrison.cluster.members.serve import Membership, MembershipDependencies, store_nodes
@@ -133,6 +133,10 @@ def make_joining(node: Node) -> Joining:
         ),
         place=place,
         has_other_nodes=has_other_nodes,
+        has_seen_all_members=lambda: (
+            node.known_nodes.is_caught_up
+            and count_members(node.known_nodes.all().values()) >= len(node.membership.current())
+        ),
         is_following=is_following,
         restore_own=lambda: node.recovery.restore_own(),
         rename=Renaming(node.presence, node.known_nodes, node.drains, node.pushed, node.clock).step,
@@ -143,7 +147,7 @@ def make_joining(node: Node) -> Joining:
     if origin is not None and node.is_restricted:  # it may not write the entries of its former name
         origin = replace(origin, place=replace(origin.place, node_name=node.node_name))
     if origin is not None:
-        origin = set_foreign_engine_aside(node.home, origin, place())
+        origin = choose_engine_data(node.home, origin, place())
     return Joining(node.home, origin, deps, node.clock, is_candidate=is_candidate)
 
 

@@ -7,7 +7,7 @@ import time
 from garrison.cluster.keys.cluster_keys import Credentials
 from garrison.cluster.network.placement_load import Placement
 from garrison.config.home import Home
-from garrison.config.model import ManagerConfig, RemoteConfig
+from garrison.config.model import ManagerConfig
 from garrison.fabric.client import EngineLink
 from garrison.fabric.engine.conf import EngineSettings, inbox_of, replicas
 from garrison.fabric.engine.process_serve import Engine, find_binary
@@ -64,16 +64,11 @@ def make_link(
     )
 
 
-def secure_remote(config: ManagerConfig) -> RemoteConfig | None:
-    """Return the `<remote>` block for agents; None on a node that serves no agents."""
-    return next((remote for remote in config.remotes if remote.connection == "secure"), None)
-
-
 def make_node_info(
     config: ManagerConfig, digest: str, placement: Placement, instance: str, host_name: str
 ) -> NodeInfo:
     """Return the entry that the other nodes see. `digest` is that of the configuration."""
-    remote = secure_remote(config)
+    remote = config.secure_remote
     can_enroll = not config.auth.disabled and config.auth.remote_enrollment
     return NodeInfo(
         name=config.cluster.node_name,
@@ -82,7 +77,7 @@ def make_node_info(
         version=version.PROTOCOL,
         address=placement.address,
         joined_at=time.time(),
-        agent_port=remote.port if remote else 1514,
+        agent_port=config.agent_port,
         enroll_port=config.auth.port,
         can_enroll=can_enroll,
         answers_checks=can_enroll,

@@ -83,7 +83,7 @@ async def serve(home: Home, clock: Clock, entropy: Entropy) -> int:
     _listen_to_signals(node.stop)
     began = clock.monotonic()
     try:
-        async with reporting(clock, lambda: _unit_state(node, clock.monotonic() - began)):
+        async with reporting(clock, lambda: unit_state(node, clock.monotonic() - began)):
             await _run_parts(node, clock)
     except GarrisonError as error:
         return _failed(error)
@@ -94,15 +94,21 @@ async def serve(home: Home, clock: Clock, entropy: Entropy) -> int:
     return RESTART if node.restart_requested else 0
 
 
-def _unit_state(node: Node, uptime_s: float) -> UnitState:
+def unit_state(node: Node, uptime_s: float) -> UnitState:
     """A new member counts as started while it waits for the others, because operators start one after the other."""
     if node.stop.is_set():
         return UnitState(False, "Writing the remaining alerts")
+    if fault := node.status.start_fault():
+        return UnitState(False, f"Not started: {fault}")
     master, members = node.lease.holder(), node.membership.current()
+    reason = node.status.refusal() or node.joining.problem
     if not master and len(members) > 1:
         is_started = node.is_ready or (not node.registry.has_view and uptime_s > ALONE_AFTER_S)
-        reason = node.status.refusal() or f"waiting for a majority of {', '.join(members)}"
-        return UnitState(is_started, f"No master: {reason}")
+        return UnitState(
+            is_started, f"No master: {reason or 'waiting for a majority of ' + ', '.join(members)}"
+        )
+    if reason:
+        return UnitState(node.is_ready, f"Needs attention: {reason}")
     if not node.is_ready:
         return UnitState(False, "Loading the data of the cluster")
     return UnitState(True, f"Running; the master is {master or 'away'}")
@@ -274,7 +280,7 @@ async def _until_open(node: Node, clock: Clock) -> None:
     """Wait for the ports, and until a new engine has this node's data. The node is ready then."""
     deadline = clock.monotonic() + READY_WITHIN_S
     while not node.stop.is_set():
-        if node.status.is_open() and not (node.joining.is_founding and clock.monotonic() < deadline):
+        if node.status.is_open() and not (node.joining.is_founding() and clock.monotonic() < deadline):
             node.is_ready = True
             gc.freeze()
             return

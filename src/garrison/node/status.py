@@ -166,6 +166,7 @@ class NodeStatus:
             alarms=alarms,
             notices=[*node.joining.notices(), *node.link.transfers.notices(node.shared.contents.paths)],
             refusal=self.refusal(),
+            start_fault=self.start_fault(),
             agents=self._connected(),
             max_agents=agents.max_agents() if agents is not None else 0,
             waiting=agents.waiting() if agents is not None else 0,
@@ -210,6 +211,8 @@ class NodeStatus:
     def _alarms(self) -> list[str]:
         """Return the problems that are critical: the engine lost data that this node still has."""
         node = self._node
+        if node.joining.is_founding():
+            return []
         users = node.api.store.alarm() if node.api is not None else ""
         return [text for text in (node.registry.alarm(), node.shared.alarm(), users) if text]
 
@@ -252,17 +255,22 @@ class NodeStatus:
     def refusal(self) -> str:
         """Return why the cluster rejects this node. For a member with a wrong key, only its own engine knows it."""
         node = self._node
-        if node.own_entry.placement.doubt and self._must_be_member():
-            return node.own_entry.placement.doubt
+        if doubt := self._member_doubt():
+            return doubt
         if node.engine is None or node.lease.holder() or not (others := node.engine.foreign_members()):
             return node.joining.refusal()
         remedy = "<key> and <name> in <cluster> must be equal on all nodes"
         return f"this node and {', '.join(others)} reject each other: {remedy}"
 
-    def _must_be_member(self) -> bool:
-        """True for a former member, and for a new candidate that finds no cluster."""
+    def start_fault(self) -> str:
+        """Return why the node does not count as started. With a master it does its work, also without its engine."""
+        return "" if self._node.lease.holder() else self._member_doubt()
+
+    def _member_doubt(self) -> str:
+        """Return the doubt about the own entry on a former member, or on a new candidate that finds no cluster."""
         node = self._node
-        return (node.home.engine / "data").exists() or not (node.lease.holder() or node.registry.has_view)
+        doubt, is_new = node.own_entry.placement.doubt, not (node.lease.holder() or node.registry.has_view)
+        return doubt if doubt and (is_new or (node.home.engine / "data").exists()) else ""
 
     def _engine_problem(self) -> str:
         if not self._node.link.is_connected():

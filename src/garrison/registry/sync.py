@@ -68,6 +68,8 @@ class RegistrySync:
         """Missing agents that the engine probably lost. The node serves them until the cluster is recovered."""
         self._lacks_newest = False
         """True when the highest id is among them. An engine from an older copy of its disk would give it away again."""
+        self.is_loss_expected: Callable[[], bool] = lambda: False
+        """True while this node fills a new engine, so that the log has no alarm."""
         self.has_agents = asyncio.Event()
         self.caught_up = asyncio.Event()
 
@@ -200,7 +202,8 @@ class RegistrySync:
         """Keeps the agents as they are, in memory and on disk."""
         if not self._is_detached:
             self._is_detached = True
-            log.critical("%s", self.alarm())
+            if not self.is_loss_expected():
+                log.critical("%s", self.alarm())
         self.caught_up.set()
 
     async def _attach(self, table: TableId, bucket: Bucket) -> int:

@@ -113,6 +113,8 @@ class SharedFiles:
         """Files that are not shared or not sent, as the log names them: path -> reason."""
         self.response_table = b""
         """The content of the master's `etc/shared/ar.conf`; empty keeps the file as it is."""
+        self.is_loss_expected: Callable[[], bool] = lambda: False
+        """True while this node fills a new engine, so that the log has no alarm."""
         self.report = RoundReport()
         self.settled = asyncio.Event()
 
@@ -214,7 +216,7 @@ class SharedFiles:
         was_alarmed = bool(self.planner.alarm)
         files = self.manifest
         steps = self.planner.plan(local, files.files, files.table, files.removed, is_master=self.is_master())
-        if self.planner.alarm and not was_alarmed:
+        if self.planner.alarm and not was_alarmed and not self.is_loss_expected():
             self._log.critical("%s", self.planner.alarm)
         return steps
 

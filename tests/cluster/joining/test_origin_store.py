@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from garrison.cluster.joining.origin_store import finish_leaving, former_notices, load_origin, save_origin
+from garrison.cluster.joining.origin_store import (
+    choose_engine_data,
+    finish_leaving,
+    former_notices,
+    load_origin,
+    save_origin,
+)
 from garrison.cluster.joining.plan import Origin, Place
 from garrison.config.home import Home
 from garrison.fabric.identity.node_info import NodeInfo
@@ -73,3 +80,19 @@ async def test_a_home_without_a_record_tells_its_origin_before_a_start_overwrite
     assert origin.has_other_nodes is has_worker
     (node.home.engine / "tls/node.pem").unlink()
     assert load_origin(node.home) == origin
+
+
+@pytest.mark.parametrize("has_joined", [False, True])
+def test_a_single_member_gets_its_engine_data_back_unless_it_has_joined_the_others(
+    tmp_path: Path, has_joined: bool
+) -> None:
+    home = Home(tmp_path)
+    for folder in ("data", "data.alone"):
+        (home.engine / folder).mkdir(parents=True)
+        (home.engine / folder / "content").write_text(folder)
+    (home.engine / "layout").write_text("replicated")
+    alone = Place(node_name="m", members=("a",), own="a", authorities=frozenset())
+    former = replace(alone, members=("a", "b", "c")) if has_joined else alone
+    for _ in range(2):
+        choose_engine_data(home, Origin(place=former), alone)
+        assert (home.engine / "data/content").read_text() == ("data" if has_joined else "data.alone")

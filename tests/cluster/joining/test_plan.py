@@ -46,13 +46,23 @@ FOUNDED_BY_A = Founder(address="a", lineage=THEIRS, is_done=True)
         pytest.param(ALONE, place("bcd", "b"), engine("cd"), Verdict.FOUND, id="new members started first"),
         pytest.param(ALONE, place("abc", "b"), engine("a"), Verdict.FOUND, id="the first member declined"),
         pytest.param(WORKER, place("y", key="new"), engine("y"), Verdict.SET_ASIDE, id="other key"),
-        pytest.param(WORKER, place("y"), engine("y", since=50.0), Verdict.SET_ASIDE, id="ran side by side"),
+        pytest.param(
+            WORKER,
+            place("y"),
+            replace(engine("y", since=50.0), has_agents=True),
+            Verdict.SET_ASIDE,
+            id="ran side by side",
+        ),
         pytest.param(WORKER, place("y"), engine("y"), Verdict.KEEP, id="empty master at another address"),
         pytest.param(
             WORKER, place("y", key="new"), engine("y", lineage=OURS), Verdict.KEEP, id="new address and key"
         ),
         pytest.param(
-            WORKER, place("xyz", key="new"), engine("yz"), Verdict.KEEP, id="its master is not back"
+            WORKER,
+            place("xyz", key="new"),
+            replace(engine("yz"), is_formed=True),
+            Verdict.KEEP,
+            id="its master is not back",
         ),
         pytest.param(
             WORKER,
@@ -85,11 +95,50 @@ def test_a_later_candidate_waits_for_the_first_one_and_then_gives_way() -> None:
     assert verdict(Founder(address="b", lineage=OURS)) is Verdict.FOUND, "a founder goes on after a restart"
 
 
-def test_a_member_of_type_worker_founds_nothing() -> None:
-    assert judge(ALONE, OURS, place("bcd", "b"), EngineFacts(), is_candidate=False) is Verdict.SET_ASIDE
+def test_a_member_of_type_worker_founds_nothing_and_keeps_its_data_until_there_is_a_master() -> None:
+    present = place("bcd", "b")
+    assert "waits for the first master" in str(judge(ALONE, OURS, present, EngineFacts(), is_candidate=False))
+    assert judge(ALONE, OURS, present, engine("c"), is_candidate=False) is Verdict.SET_ASIDE
 
 
 def test_engine_data_is_foreign_only_with_another_key_and_other_companions() -> None:
     assert has_foreign_engine_data(place("abc", "c"), place("cde", "c", key="new"))
     assert not has_foreign_engine_data(place("abc", "c"), place("def", "f"))
     assert not has_foreign_engine_data(place("abc", "c"), place("abc", "c", key="new"))
+
+
+def test_a_founder_that_crashed_after_its_last_write_keeps_its_data() -> None:
+    facts = replace(engine("abc"), founder=Founder(address="b", lineage=OURS, is_done=True))
+    assert judge(ALONE, OURS, place("abc", "b"), facts, is_candidate=True) is Verdict.KEEP
+
+
+def test_a_manager_that_replaces_a_dismissed_member_does_not_found_the_cluster_again() -> None:
+    facts = replace(engine("cd"), is_formed=True)
+    assert judge(ALONE, OURS, place("bcd", "b"), facts, is_candidate=True) is Verdict.SET_ASIDE
+
+
+@pytest.mark.parametrize(("has_agents", "verdict"), [(False, Verdict.FOUND), (True, Verdict.SET_ASIDE)])
+def test_the_last_of_five_members_founds_the_cluster_unless_that_has_agents(
+    has_agents: bool, verdict: Verdict
+) -> None:
+    facts = replace(engine("cdef"), has_agents=has_agents)
+    assert judge(ALONE, OURS, place("bcdef", "b"), facts, is_candidate=True) is verdict
+
+
+def test_a_worker_keeps_its_data_for_an_empty_master_that_started_before_the_former_one_stopped() -> None:
+    assert judge(WORKER, OURS, place("y"), engine("y", since=50.0), is_candidate=False) is Verdict.KEEP
+
+
+@pytest.mark.parametrize("own", ["w", None])
+def test_a_worker_waits_until_its_master_has_filled_the_new_engine_or_has_declined(own: str | None) -> None:
+    def verdict(facts: EngineFacts) -> Verdict | Undecided:
+        return judge(WORKER, OURS, place("wxz", own), facts, is_candidate=False)
+
+    assert "it waits for the data of x" in str(verdict(engine("wz")))
+    assert verdict(EngineFacts(founder=Founder(address="x", lineage=OURS, is_done=True))) is Verdict.KEEP
+    assert verdict(engine("wxz")) is Verdict.KEEP, "its master returned with an empty disk"
+
+
+def test_a_founder_does_not_wait_for_a_member_that_waits_for_it() -> None:
+    facts = EngineFacts(declined=frozenset("a"))
+    assert judge(ALONE, OURS, place("abc", "b"), facts, is_candidate=True) is Verdict.FOUND

@@ -31,7 +31,7 @@ def test_equal_nodes_give_no_finding() -> None:
 
 
 def test_a_wrong_clock_is_named() -> None:
-    assert texts(offset_s=-90) == ["WARNING m2: its clock is 90.0 s behind this host's"]
+    assert texts(offset_s=-90) == ["WARNING m2: its clock is 90.0 s behind the asked node's"]
 
 
 def test_another_version_is_critical_only_when_the_nodes_cannot_talk() -> None:
@@ -52,7 +52,7 @@ def test_a_silent_address_of_a_working_name_is_only_a_warning() -> None:
 
 def test_two_members_with_one_name_are_named() -> None:
     own = replace(OWN, paths=[path("192.0.2.2", node="m1")])
-    assert texts(own) == ["CRITICAL m1: 192.0.2.1 and m2.example.org under <nodes> all answer as m1"]
+    assert "CRITICAL m1: 192.0.2.1 and m2.example.org under <nodes> all answer as m1" in texts(own)
 
 
 def test_ports_that_no_probe_tried_are_named() -> None:
@@ -62,3 +62,15 @@ def test_ports_that_no_probe_tried_are_named() -> None:
         "NOTICE w1: it takes no agents now, so its ports for agents are not checked",
         "NOTICE w2: its UDP port 1514 is not checked",
     ]
+
+
+def test_an_unreachable_worker_gets_the_remedies_for_a_firewall_and_for_nat() -> None:
+    probe = PortProbe(address="10.0.0.4", port=1514, reach=Reach.NO_ROUTE)
+    own = replace(OWN, paths=[Path("10.0.0.4", PortUse.AGENTS, probe)])
+    (problem,) = findings(Examination(own=own, surveys=(OWN,)))
+    assert "open TCP port 1514" in problem.do and "<advertised_addr>" in problem.do
+
+
+def test_a_name_that_leads_to_the_wrong_member_on_one_host_is_named() -> None:
+    own = replace(OWN, paths=[path("192.0.2.3", node="m3")])
+    assert texts(own) == ["CRITICAL m1: m2.example.org (192.0.2.3) leads to m3 here, but it is m2"]

@@ -8,8 +8,10 @@ from pathlib import Path
 import pytest
 
 from garrison.cluster.network import host_load, placement_load
+from garrison.cluster.network.own_entry import announced_address
 from garrison.cluster.network.placement_load import Placement, place_by_interfaces
 from garrison.config.home import Home
+from garrison.config.model import AuthConfig, ManagerConfig
 from garrison.config.parse import parse_manager
 from garrison.config.sections.checks import is_address
 from garrison.ground.errors import ConfigError
@@ -22,7 +24,7 @@ Place = Callable[..., Placement]
 def place(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Place:
     monkeypatch.setattr(host_load, "interface_addresses", lambda: ("127.0.0.1", "192.0.2.1", "2001:db8::1"))
     monkeypatch.setattr(
-        host_load, "resolve", lambda host: (host,) if is_address(host) else NAMES.get(host, ())
+        host_load, "addresses_of", lambda host: (host,) if is_address(host) else NAMES.get(host, ())
     )
     monkeypatch.setattr(placement_load, "outward_address", lambda towards: "192.0.2.1")
 
@@ -83,6 +85,13 @@ def test_a_candidate_without_an_entry_names_the_line(place: Place) -> None:
             {"bind_addr": "192.0.2.9"},
             ":2: error: <bind_addr> 192.0.2.9 is no address of this host",
         ),
+        (
+            "192.0.2.1",
+            {"node_type": "worker"},
+            ":3: error: the only entry of <nodes>, 192.0.2.1, is this worker",
+        ),
+        ("own", {"node_type": "worker"}, ":3: error: the only entry of <nodes>, own, is this worker"),
+        ("192.0.2.9", {"node_type": "worker", "advertised_addr": "192.0.2.9"}, "is this worker itself"),
         ("own 192.0.2.2 192.0.2.3", {"bind_addr": "own"}, ":2: error: <bind_addr> own is on loopback"),
         (
             "192.0.2.1",
@@ -96,3 +105,26 @@ def test_a_contradiction_names_its_line(
 ) -> None:
     with pytest.raises(ConfigError, match=message):
         place(nodes, **options)
+
+
+@pytest.mark.parametrize(
+    ("takes_ipv6", "guessed", "announced"),
+    [
+        (False, "192.0.2.2", "192.0.2.2"),
+        (True, "192.0.2.2", "2001:db8::2"),
+        (False, "127.0.0.1", "2001:db8::2"),
+    ],
+)
+def test_a_worker_that_connects_over_ipv6_announces_an_address_at_which_it_takes_agents(
+    takes_ipv6: bool, guessed: str, announced: str
+) -> None:
+    config = ManagerConfig(auth=AuthConfig(disabled=False, ipv6=takes_ipv6))
+    assert announced_address(config, guessed, "2001:db8::2") == announced
+
+
+def test_a_worker_that_was_a_member_and_finds_no_entry_names_the_line(place: Place, tmp_path: Path) -> None:
+    members, engine = "192.0.2.7 192.0.2.8 192.0.2.9", Home(tmp_path).engine
+    assert not place(members, node_type="worker").doubt
+    (engine / "data").mkdir(parents=True)
+    (engine / "layout").write_text("replicated")
+    assert "correct line 3 of" in place(members, node_type="worker").doubt

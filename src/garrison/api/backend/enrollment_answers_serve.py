@@ -30,10 +30,6 @@ class EnrollmentAnswers:
         self._deps = deps
         self._reaching = asyncio.Semaphore(MAX_REACHING)
 
-    def _agent_port(self) -> int:
-        remote = next((each for each in self._deps.config.remotes if each.connection == "secure"), None)
-        return remote.port if remote is not None else 1514
-
     @handler
     async def _enrollment(self, asked: ShowEnrollment) -> EnrollmentAccess:
         auth, path = self._deps.config.auth, self._deps.home.authd_pass
@@ -41,7 +37,7 @@ class EnrollmentAnswers:
         return EnrollmentAccess(
             needs_password=auth.use_password,
             password=password_in(await asyncio.to_thread(load_text, path)) if reveals else None,
-            agent_port=self._agent_port(),
+            agent_port=self._deps.config.agent_port,
             enroll_port=auth.port,
         )
 
@@ -54,4 +50,4 @@ class EnrollmentAnswers:
     @handler
     async def _reach(self, asked: ReachAddress) -> Reachability:
         async with self._reaching:
-            return await reach(asked.address, (self._deps.config.auth.port, self._agent_port()))
+            return await reach(asked.address, (self._deps.config.auth.port, self._deps.config.agent_port))

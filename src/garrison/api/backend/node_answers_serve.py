@@ -61,6 +61,8 @@ class NodeAnswers:
     @handler
     async def _readiness(self, asked: ShowReadiness) -> Readiness:
         status = self._deps.status()
+        if status.start_fault:
+            return Readiness(reasons=[status.start_fault])
         return Readiness(reasons=[] if status.ready and status.open else status.closed or ["it is starting"])
 
     @handler

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import socket
 from collections.abc import Sequence
 
 from garrison.api.questions import Reachability
-from garrison.ground.connect import open_stream
+from garrison.ground.connect import open_stream, resolve
 
 WITHIN_S = 2.0
 """Halving it calls slow but good lines silent; doubling it delays the answer for addresses that drop packets."""
@@ -18,14 +17,13 @@ MAX_ADDRESSES = 8
 
 async def reach(address: str, ports: Sequence[int], within_s: float = WITHIN_S) -> Reachability:
     """The resolved `addresses`, and the state of each of `ports`: `open`, `refused`, `silent` or `unreachable`."""
-    loop = asyncio.get_running_loop()
     try:
         async with asyncio.timeout(within_s):
-            found = await loop.getaddrinfo(address, None, type=socket.SOCK_STREAM)
+            resolved = await resolve(address, 0)
     except (OSError, TimeoutError, UnicodeError):
         return Reachability(addresses=[], ports={})
     states = await asyncio.gather(*(_state(address, port, within_s) for port in ports))
-    known = list(dict.fromkeys(str(each[4][0]) for each in found))
+    known = [str(place[0]) for _, place in resolved]
     return Reachability(
         addresses=known[:MAX_ADDRESSES], ports=dict(zip(map(str, ports), states, strict=True))
     )

@@ -132,6 +132,9 @@ class SecurityStore:
         self._lookups = RateLimit(burst=LOOKUPS_PER_S, per_s=LOOKUPS_PER_S)
         self._copy_is_stale = asyncio.Event()
         self._is_lost = False
+        self._are_first_passwords_stale = False
+        self.is_loss_expected: Callable[[], bool] = lambda: False
+        """True while this node fills a new engine, so that the log has no alarm."""
         self._newer: NewerCopy | None = None
         self.ready = asyncio.Event()
         """Set when this node has users and keys, from the engine or from its local copy."""
@@ -313,7 +316,7 @@ class SecurityStore:
         else:
             is_ours = self._current is None or table.holds_for(self.copy) or await self._is_equal(bucket)
             is_newer = not is_ours
-        if not is_ours and not self._is_lost:
+        if not is_ours and not self._is_lost and not self.is_loss_expected():
             log.critical("%s", _LOST)
         self._is_lost = not is_ours
         if is_ours:
@@ -397,6 +400,7 @@ class SecurityStore:
                 former, self._keys = self._keys, KeyPair(entry.value)
                 if former is not None and former.private_pem() != self._keys.private_pem():
                     self.copy = TableCopy(self._table)  # the document of this key follows
+                    self._are_first_passwords_stale = True
             elif entry.key == DOCUMENT:
                 if self._current is not None and self._current[1] >= entry.revision:
                     return
@@ -488,6 +492,10 @@ class SecurityStore:
             await asyncio.to_thread(
                 self._files.save, self._current[0] if self._current else None, self.copy, self._keys
             )
+            if self._are_first_passwords_stale:  # the users of another node have replaced those of this one
+                self._are_first_passwords_stale = False
+                with suppress(OSError):  # the file only misleads, and the copy is saved
+                    await asyncio.to_thread(self._files.drop_first_passwords)
         except asyncio.CancelledError:
             self._copy_is_stale.set()  # the thread may not have written yet, so `run` saves again at its end
             raise

@@ -55,9 +55,8 @@ def _balancer(text: str) -> tuple[str, int | None]:
 
 def run(options: argparse.Namespace) -> int:
     """Print the paths and the findings; return the severity of the worst one."""
-    logging.getLogger("asyncio").setLevel(
-        logging.ERROR
-    )  # nats-py causes a warning when a TLS connection ends
+    # nats-py causes a warning when a TLS connection ends.
+    logging.getLogger("asyncio").setLevel(logging.ERROR)
     home, entropy = Home(find_home(options.home)), SystemEntropy()
     try:
         config = load_manager(home).config
@@ -72,8 +71,7 @@ def run(options: argparse.Namespace) -> int:
     problems, probes = findings(examination), list[BalancerProbe]()
     if options.through is not None:
         (host, port), live = options.through, examination.live_nodes()
-        port = port or next((remote.port for remote in config.remotes if remote.connection == "secure"), 1514)
-        probes = probe_balancer(host, port, config.auth.port, placement.key, len(live))
+        probes = probe_balancer(host, port or config.agent_port, config.auth.port, placement.key, len(live))
         problems += balancer_findings(host, probes, live)
     problems.sort(key=lambda problem: -problem.severity)
     shown = [ShownProblem.of(problem) for problem in problems]

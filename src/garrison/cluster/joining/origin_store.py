@@ -7,6 +7,7 @@ queue/former/20261225T231500/      the data of a former cluster, under the paths
 from __future__ import annotations
 
 import logging
+import os
 import shutil
 from dataclasses import replace
 from pathlib import Path
@@ -18,11 +19,11 @@ from garrison.cluster.joining.plan import Origin, Place, has_foreign_engine_data
 from garrison.cluster.recovery.stores import cluster_paths
 from garrison.cluster.status.known_nodes import decode_nodes
 from garrison.config.home import NODE_FOLDERS, Home
-from garrison.fabric.engine.process_serve import put_data_aside
+from garrison.fabric.engine.process_serve import put_data_aside, take_lone_data_back
 from garrison.fabric.identity.certificates import certificate_digests
 from garrison.fabric.records import decode_record, encode_record
 from garrison.ground.errors import PeerError, StoreError, error_text
-from garrison.ground.files import make_folder, write_atomic
+from garrison.ground.files import make_folder, sync_folder, write_atomic
 from garrison.registry.keys_view import decode_view
 from garrison.shared.manifest import decode_base
 from garrison.shared.sync import BASE_FILE
@@ -79,14 +80,18 @@ def _origin_of_0_3_0(home: Home) -> Origin | None:
     )
 
 
-def set_foreign_engine_aside(home: Home, origin: Origin, present: Place) -> Origin:
-    """Return the origin, after engine data of other members was moved out of the engine's way. `StoreError`."""
+def choose_engine_data(home: Home, origin: Origin, present: Place) -> Origin:
+    """Return the origin, after the engine's folder got the data that fits the present members. `StoreError`.
+
+    Data of other members moves out of the engine's way. A single member whose new cluster never formed gets its own back.
+    """
+    if origin.place.is_only_member and present.is_only_member:
+        take_lone_data_back(home.engine)
     if not has_foreign_engine_data(origin.place, present):
         return origin
     put_data_aside(home.engine, "foreign")
-    origin = replace(
-        origin, place=replace(origin.place, own=None)
-    )  # the next start finds data of the new members
+    # The next start finds data of the new members.
+    origin = replace(origin, place=replace(origin.place, own=None))
     save_origin(home, origin)
     return origin
 
@@ -128,6 +133,7 @@ def finish_leaving(home: Home) -> None:
                 data_folder.rmdir()
         for path in NODE_FOLDERS:
             (home.root / path).mkdir(0o750, parents=True, exist_ok=True)
+        os.sync()  # a file that returned after a loss of power would enter the new cluster
         home.origin.unlink()
     except OSError as error:
         reason = f"the data of the former cluster cannot be moved to {folder}: {error_text(error)}"
@@ -143,7 +149,7 @@ def _move(source: Path, target: Path) -> None:
                 _move_file(child, target / child.name)
                 continue
             _move(child, target / child.name)
-            if child.is_dir() and not child.is_mount():
+            if child.is_dir() and not child.is_mount() and not any(child.iterdir()):
                 child.rmdir()
     elif source.exists():
         _move_file(source, target)
@@ -151,7 +157,15 @@ def _move(source: Path, target: Path) -> None:
 
 def _move_file(source: Path, target: Path) -> None:
     target.parent.mkdir(0o750, parents=True, exist_ok=True)
-    shutil.move(source, target)
+    shutil.move(source, target, _copy_durably)
+
+
+def _copy_durably(source: str, target: str) -> None:
+    """A move to another disk deletes the source next, so a loss of power must not take the copy."""
+    shutil.copy2(source, target)
+    with Path(target).open("rb") as file:
+        os.fsync(file.fileno())
+    sync_folder(Path(target).parent)
 
 
 def former_notices(home: Home) -> dict[Path, str]:

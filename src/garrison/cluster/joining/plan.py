@@ -7,7 +7,9 @@ may use them.
 Three or more members begin with an empty engine. The first candidate under `<nodes>` that had an engine of its own is
 the founder: its data fills the new engine.
 
-    bucket `members`, key `founder`: the value of `Founder`
+    bucket `members`, key `founder`             the value of `Founder`
+                      key `formed`              the engine has had all its members, so nobody founds it
+                      key `declined.ADDRESS`    this member waits, and is no founder
 
 Source: docs/decisions/043-joining-another-cluster.md.
 """
@@ -25,9 +27,11 @@ from garrison.fabric.identity.node_info import MAX_TEXT, NodeInfo
 from garrison.fabric.table_id import MAX_REPLACED, TableId
 
 FOUNDER_KEY = "founder"
+FORMED_KEY = "formed"
+DECLINED_PREFIX = "declined."
 
 MIN_FORMED_MEMBERS = 3
-"""An engine whose master has seen this many members is a formed cluster, and no later member becomes its founder."""
+"""An engine with agents whose master has seen this many members is in use, and no later member becomes its founder."""
 
 Lineage = Annotated[frozenset[Annotated[str, Meta(max_length=32)]], Meta(max_length=4 * MAX_REPLACED + 2)]
 """The ids of the tables of agents and of shared files, and of all tables that they replace. They identify a cluster."""
@@ -84,6 +88,16 @@ class EngineFacts:
     live: Sequence[NodeInfo] = ()
     known: Sequence[NodeInfo] = ()
     """The nodes that a master has recorded; empty while the engine never had a master."""
+    declined: frozenset[str] = frozenset()
+    """The members that wait and will not found the cluster."""
+    is_formed: bool = False
+    """True when the engine has had all its members, or when an operator has changed them."""
+    has_agents: bool = False
+
+    @property
+    def decliners(self) -> set[str]:
+        """The members that found nothing. A founder enters the list of nodes only after it wrote its entry."""
+        return {*self.declined, *(node.address for node in (*self.live, *self.known))}
 
 
 class Verdict(Enum):
@@ -99,6 +113,9 @@ class Undecided:
     """The node asks the engine again. `reason` is "fault: remedy"."""
 
     reason: str
+
+
+_WAITS_FOR_MASTER = Undecided("it waits for the first master of its new cluster: start that node")
 
 
 def lineage_of(tables: Iterable[TableId]) -> frozenset[str]:
@@ -126,44 +143,68 @@ def has_foreign_engine_data(former: Place, present: Place) -> bool:
     )
 
 
+def may_found(former: Place, present: Place, *, is_candidate: bool) -> bool:
+    """Return True for a candidate that had an engine of its own, and is one of several members now."""
+    return is_candidate and former.is_only_member and present.own is not None
+
+
 def judge(
     origin: Origin, lineage: frozenset[str], present: Place, engine: EngineFacts, *, is_candidate: bool
 ) -> Verdict | Undecided:
     """Return what a node does whose copies have `lineage`, and for which `may_have_moved` is True."""
     former, founder = origin.place, engine.founder
-    may_found = is_candidate and former.is_only_member and present.own is not None
-    if founder is not None and not founder.is_done:
-        if may_found and founder.address == present.own and not lineage.isdisjoint(founder.lineage):
-            return Verdict.FOUND
-        return Undecided(f"it waits for the data of {founder.address}: see that this member runs")
-    if may_found and _is_new(engine):
+    can_found = may_found(former, present, is_candidate=is_candidate)
+    if founder is not None:
+        if can_found and founder.address == present.own and not lineage.isdisjoint(founder.lineage):
+            return Verdict.KEEP if founder.is_done else Verdict.FOUND
+        if not founder.is_done:
+            return _waits_for_data_of(founder.address)
+    is_new = _is_new(present, engine)
+    if can_found and is_new:
         return _found_or_wait(present, engine)
     if former.is_only_member and not origin.has_other_nodes:
-        return Verdict.SET_ASIDE  # its former engine is on its own disk, so no engine has lost anything
+        # Its former engine is on its own disk, so no engine has lost anything.
+        return Verdict.SET_ASIDE if engine.known or founder is not None else _WAITS_FOR_MASTER
     if not lineage.isdisjoint(engine.lineage | (founder.lineage if founder else frozenset())):
         return Verdict.KEEP
     if founder is not None and set(former.members) < set(present.members):
         return Verdict.SET_ASIDE  # another member has founded the cluster that took in the former one
+    if is_new and len(former.members) == 1 < len(present.members):
+        for member in present.members:  # its former master may be any of them, under another spelling
+            if member != present.own and member not in engine.decliners:
+                return _waits_for_data_of(member)
     if not former.other_members.isdisjoint(present.members) or (present.own and not engine.known):
         return Verdict.KEEP
     if not engine.known:
-        return Undecided("it waits for the first master of its new cluster: start that node")
+        return _WAITS_FOR_MASTER
     has_other_key = former.authorities.isdisjoint(present.authorities)
-    ran_side_by_side = any(node.is_member and node.joined_at < origin.seen_at for node in engine.live)
+    # The successor of a master often starts before that one stops, but it has no agents yet.
+    ran_side_by_side = engine.has_agents and any(
+        node.is_member and node.joined_at < origin.seen_at for node in engine.live
+    )
     return Verdict.SET_ASIDE if has_other_key or ran_side_by_side else Verdict.KEEP
 
 
-def _is_new(engine: EngineFacts) -> bool:
-    is_formed = sum(node.is_member for node in engine.known) >= MIN_FORMED_MEMBERS
-    return engine.founder is None and not is_formed
+def _waits_for_data_of(member: str) -> Undecided:
+    return Undecided(f"it waits for the data of {member}: see that this member runs")
+
+
+def count_members(nodes: Iterable[NodeInfo]) -> int:
+    """Return the number of different hosts that are members among these nodes."""
+    return len({node.address for node in nodes if node.is_member})
+
+
+def _is_new(present: Place, engine: EngineFacts) -> bool:
+    """True while a founder may fill the engine. A cluster that serves agents need not have had all its members."""
+    seen = count_members(engine.known)
+    is_in_use = seen >= len(present.members) or (seen >= MIN_FORMED_MEMBERS and engine.has_agents)
+    return engine.founder is None and not engine.is_formed and not is_in_use
 
 
 def _found_or_wait(present: Place, engine: EngineFacts) -> Verdict | Undecided:
-    """A member that is in a list of nodes has declined to found the cluster."""
     assert present.own is not None
-    declined = {node.address for node in (*engine.live, *engine.known)}
     for member in present.members[: present.members.index(present.own)]:
-        if member not in declined:
+        if member not in engine.decliners:
             remedy = "start that member, or list first the one whose data shall hold"
             return Undecided(f"it waits for {member}, which comes before it under <nodes>: {remedy}")
     return Verdict.FOUND

@@ -14,6 +14,8 @@ from dataclasses import dataclass, replace
 
 from garrison.cluster.joining.origin_store import former_notices, load_lineage, save_origin
 from garrison.cluster.joining.plan import (
+    DECLINED_PREFIX,
+    FORMED_KEY,
     FOUNDER_KEY,
     EngineFacts,
     Founder,
@@ -23,14 +25,16 @@ from garrison.cluster.joining.plan import (
     Verdict,
     judge,
     lineage_of,
+    may_found,
     may_have_moved,
 )
-from garrison.cluster.members.plan import BUCKET
+from garrison.cluster.members.plan import BUCKET, KEY
+from garrison.cluster.recovery.stores import not_recovered
 from garrison.cluster.status import known_nodes_store
 from garrison.config.home import Home
 from garrison.fabric.client import EngineLink
 from garrison.fabric.identity.node_info import NodeInfo, decode_node_info
-from garrison.fabric.link import Bucket, ClusterLink
+from garrison.fabric.link import Bucket, BucketEntry, CaughtUp, ClusterLink
 from garrison.fabric.presence_store import ENTRY_S
 from garrison.fabric.records import decode_record, encode_record
 from garrison.fabric.table_id import stored_table_id
@@ -45,6 +49,8 @@ log = logging.getLogger(__name__)
 CHECK_EVERY_S = 0.5
 """Interval at which a joining node asks the engine again, and at which a node compares its place with the record."""
 
+FOUNDING = "it fills the new engine with its data: wait; if this lasts, see garrison cluster doctor"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JoiningDependencies:
@@ -54,6 +60,7 @@ class JoiningDependencies:
     make_link: Callable[[], EngineLink]
     place: Callable[[], Place]
     has_other_nodes: Callable[[], bool]
+    has_seen_all_members: Callable[[], bool]
     is_following: Callable[[], bool]
     """True while the node has the data of its cluster, knows the master, and shows no alarm."""
     restore_own: Callable[[], Awaitable[bool]]
@@ -82,6 +89,7 @@ class Joining:
         self._is_candidate = is_candidate
         self._probe: EngineLink | None = None
         self._founder: Founder | None = None
+        self._is_marked = False
         self._stepping = asyncio.Lock()
         self._notices = former_notices(home)
         is_renamed = origin is not None and origin.place.node_name != deps.place().node_name
@@ -97,9 +105,8 @@ class Joining:
         """Return a text for each folder with the data of a former cluster."""
         return [text for folder, text in self._notices.items() if folder.exists()]
 
-    @property
     def is_founding(self) -> bool:
-        """True while this node fills a new engine."""
+        """Return True while this node fills a new engine."""
         return self._founder is not None
 
     async def run(self, stop: Stop) -> None:
@@ -163,6 +170,9 @@ class Joining:
                     return await self._judge(link, origin, lineage)
             self._founder = founder
             log.info("This node founds the cluster: its agents, files and users fill the new engine")
+        elif isinstance(verdict, Undecided) and place.own is not None and place.own not in engine.declined:
+            if not may_found(origin.place, place, is_candidate=self._is_candidate):
+                await (await link.bucket(BUCKET)).put(DECLINED_PREFIX + place.own, b"{}")
         return verdict
 
     async def settle(self, stop: Stop) -> None:
@@ -179,6 +189,18 @@ class Joining:
             async with self._stepping:
                 await self._finish_changes()
                 await self._record(is_last=False)
+                await self._mark_formed()
+
+    async def _mark_formed(self) -> None:
+        """Record that nobody may found this engine, because the list of known nodes forgets a dismissed member."""
+        deps, place = self._deps, self._deps.place()
+        if self._is_marked or place.own is None or place.is_only_member or not deps.has_seen_all_members():
+            return
+        try:
+            await (await deps.link.bucket(BUCKET)).put(FORMED_KEY, b"{}")
+            self._is_marked = True
+        except FabricError as error:
+            log.debug("the cluster is marked as formed later: %s", error)
 
     async def _finish_changes(self) -> None:
         try:
@@ -186,10 +208,11 @@ class Joining:
                 done = encode_record(replace(self._founder, is_done=True))
                 await (await self._deps.link.bucket(BUCKET)).put(FOUNDER_KEY, done)
                 self._founder = None
-                log.info("The new engine has the data of this node")
+                left = ", ".join(store.name for store in not_recovered())
+                log.info("The new engine has the data of this node. These begin empty: %s", left)
             if self._former_name and self._deps.is_following() and await self._deps.rename(self._former_name):
                 self._former_name = ""
-            self.problem = ""
+            self.problem = FOUNDING if self.is_founding() else ""
         except GarrisonError as error:
             problem = f"the change of its <cluster> is not finished: it keeps trying ({error})"
             if problem != self.problem:
@@ -220,9 +243,9 @@ async def read_engine(link: ClusterLink) -> EngineFacts:
     agents, manifest = await link.bucket("agents"), await link.bucket("manifest")
     live = await _nodes_in(await link.bucket("nodes", ttl_s=ENTRY_S))
     known = await _nodes_in(await link.bucket(known_nodes_store.BUCKET))
-    founder = await (await link.bucket(BUCKET)).get(
-        FOUNDER_KEY
-    )  # after the nodes, which a founder enters later
+    # This comes after the nodes, because a founder writes its entry before it enters their list.
+    marks = {entry.key: entry for entry in await (await link.bucket(BUCKET)).entries()}
+    founder = marks.get(FOUNDER_KEY)
     return EngineFacts(
         lineage=lineage_of(
             [await stored_table_id(agents, TABLE_KEY), await stored_table_id(manifest, COMPLETE)]
@@ -230,7 +253,22 @@ async def read_engine(link: ClusterLink) -> EngineFacts:
         founder=decode_record(founder.value, Founder) if founder is not None else None,
         live=live,
         known=known,
+        declined=frozenset(
+            key.removeprefix(DECLINED_PREFIX) for key in marks if key.startswith(DECLINED_PREFIX)
+        ),
+        is_formed=FORMED_KEY in marks or KEY in marks,
+        has_agents=await _has_agents(agents),
     )
+
+
+async def _has_agents(bucket: Bucket) -> bool:
+    """Read the table only up to its first agent."""
+    stop, has_agents = Stop(), False
+    async for change in bucket.watch(stop):
+        has_agents |= isinstance(change, BucketEntry) and change.key.startswith("agent.")
+        if has_agents or isinstance(change, CaughtUp):
+            stop.set()
+    return has_agents
 
 
 async def _nodes_in(bucket: Bucket) -> list[NodeInfo]:

@@ -15,7 +15,7 @@ from functools import partial
 
 from garrison.channel.probe_client import probe_node
 from garrison.cluster.network.findings import BalancerProbe, Examination
-from garrison.cluster.network.host_load import in_parallel, resolve
+from garrison.cluster.network.host_load import in_parallel
 from garrison.cluster.network.placement_load import Placement, stand_in_address, temporary_identity
 from garrison.cluster.network.survey import PortUse, Survey, SurveyNetwork
 from garrison.cluster.network.survey_client import survey_members, with_agent_ports
@@ -27,6 +27,7 @@ from garrison.fabric.engine.probe_client import STEP_TIMEOUT_S, Prober, Reach, t
 from garrison.fabric.identity.certificates import IdentityFiles
 from garrison.fabric.session_client import CONNECT_TIMEOUT_S
 from garrison.ground.clock import Clock
+from garrison.ground.connect import addresses_of
 from garrison.ground.entropy import Entropy
 from garrison.ground.errors import PeerError
 from garrison.ground.tasks import Stop, first_of, start
@@ -143,4 +144,4 @@ def probe_balancer(host: str, agent_port: int, enroll_port: int, key: str, nodes
             closed=sum(isinstance(outcome, Exception) for outcome in outcomes) - silent,
         )
 
-    return list(in_parallel(lambda address: asyncio.run(through(address)), resolve(host)).values())
+    return list(in_parallel(lambda address: asyncio.run(through(address)), addresses_of(host)).values())

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from garrison.cluster.network.survey import Path, PortUse, Survey
-from garrison.cluster.status.health import MAX_OFFSET_S, Problem, Severity
+from garrison.cluster.status.health import Problem, Severity, clock_problems
 from garrison.config.sections.checks import is_loopback
 from garrison.fabric.engine.conf import host_port
 from garrison.fabric.engine.probe_client import PortProbe, Reach
@@ -18,14 +18,18 @@ MAX_ROUND_TRIP_S = 0.25
 """Round trip between members above which the doctor warns. `make chaos` tries 0.2 s."""
 
 CAUSES = {
-    Reach.NO_ROUTE: ("no route leads to {place}", "check the address, the routes, and that the host is up"),
+    Reach.NO_ROUTE: (
+        "no route leads to {place}, or a firewall rejects it",
+        "check the address, the routes, and that the host is up; open TCP port {port} in every firewall on the way",
+    ),
     Reach.SILENT: (
         "packets to {place} get no answer",
         "open TCP port {port} in every firewall on the way, and see that the host is up at this address",
     ),
     Reach.REFUSED: (
         "nothing listens at {place}",
-        "start that node; if it runs, compare its {options} with this address and port",
+        "start that node; if it runs, compare its {options} with this address and port, "
+        "and see that no firewall rejects TCP port {port}",
     ),
     Reach.STALLS: (
         "{place} accepts connections and does not answer",
@@ -40,8 +44,8 @@ CAUSES = {
         "<key> and <name> in <cluster> must be equal on all nodes, and an issued identity must be valid",
     ),
     Reach.OTHER_PROGRAM: (
-        "another program than a Garrison node answers at {place}",
-        "check the address and the port; a manager of Wazuh cannot be a node of this cluster",
+        "another program than a cluster engine answers at {place}",
+        "check the address, and <port> in <cluster>; a manager of Wazuh cannot be a node of this cluster",
     ),
 }
 """The finding and the remedy for each failed probe."""
@@ -103,6 +107,7 @@ def findings(examination: Examination) -> list[Problem]:
             what, _, do = fault.partition(": ")
             problems.append(_finding(Severity.CRITICAL, survey.node, what, do))
         problems += _name_findings(survey)
+        problems += _wrong_host_findings(survey, examination)
         problems += _path_findings(survey)
         problems += _difference_findings(survey, examination)
     return problems
@@ -183,6 +188,17 @@ def _name_findings(survey: Survey) -> Iterator[Problem]:
             )
 
 
+def _wrong_host_findings(survey: Survey, examination: Examination) -> Iterator[Problem]:
+    """Name each entry that leads to another node than the one whose own entry it is."""
+    owners = {view.own: view.node for view in examination.surveys}
+    for path in survey.paths:
+        owner = owners.get(path.target)
+        if path.use is PortUse.NODES and owner and path.probe.node not in ("", owner):
+            what = f"{path.target} ({path.probe.address}) leads to {path.probe.node} here, but it is {owner}"
+            do = "correct DNS, /etc/hosts or the forwarding of ports for this host"
+            yield _finding(Severity.CRITICAL, survey.node, what, do)
+
+
 def _path_findings(survey: Survey) -> Iterator[Problem]:
     """Name each cause once for each address, with all its ports."""
     working = {(path.target, path.use) for path in survey.paths if path.probe.reach is Reach.ANSWERS}
@@ -205,6 +221,8 @@ def _path_findings(survey: Survey) -> Iterator[Problem]:
             text.format(place=place, port=ports, options=_OPTIONS[paths[0].use]) for text in CAUSES[reach]
         )
         lost = {path.use for path in paths if (target, path.use) not in working}
+        if reach in (Reach.NO_ROUTE, Reach.SILENT) and target not in survey.members:
+            do += "; a node behind NAT or with several networks names its address in <advertised_addr>"
         if not lost:
             do = f"another address of {target} works; remove this one from the name, or {do}"
         is_vital = not lost.isdisjoint((PortUse.NODES, PortUse.MEMBERS))
@@ -224,9 +242,7 @@ def _difference_findings(survey: Survey, examination: Examination) -> Iterator[P
             yield _finding(Severity.WARNING, survey.node, what, "finish the upgrade")
         else:
             yield _finding(Severity.CRITICAL, survey.node, what, "upgrade by one minor version at a time")
-    if abs(offset_s := examination.offsets_s.get(survey.node, 0.0)) > MAX_OFFSET_S:
-        what = f"its clock is {abs(offset_s):.1f} s {'ahead of' if offset_s > 0 else 'behind'} this host's"
-        yield _finding(Severity.WARNING, survey.node, what, "run a time service on every node")
+    yield from clock_problems(survey.node, examination.offsets_s.get(survey.node))
 
 
 def balancer_findings(host: str, probes: Sequence[BalancerProbe], live: Sequence[NodeInfo]) -> list[Problem]:

@@ -12,6 +12,7 @@ import psutil
 
 from garrison.cluster.network.own_entry import HostView
 from garrison.config.sections.checks import is_loopback
+from garrison.ground.connect import addresses_of
 
 LOOPBACK = "127.0.0.1"
 DISTANT_ADDRESSES = ("198.51.100.1", "2001:db8:ffff::1")
@@ -33,7 +34,7 @@ def in_parallel(call: Callable[[Item], Result], items: Iterable[Item]) -> dict[I
 
 def view_host(names: Iterable[str]) -> HostView:
     """Return this host's interfaces, and the addresses that it has for `names` now."""
-    return HostView(interface_addresses(), in_parallel(resolve, names))
+    return HostView(interface_addresses(), in_parallel(addresses_of, names))
 
 
 def interface_addresses() -> tuple[str, ...]:
@@ -41,15 +42,6 @@ def interface_addresses() -> tuple[str, ...]:
     rows = [row for interface in psutil.net_if_addrs().values() for row in interface]
     families = (socket.AF_INET, socket.AF_INET6)
     return tuple(row.address for family in families for row in rows if row.family == family)
-
-
-def resolve(host: str) -> tuple[str, ...]:
-    """Return the addresses of a name, or the usual spelling of an address; none for an unknown name."""
-    try:
-        infos = socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM)
-        return tuple(dict.fromkeys(socket.getnameinfo(info[4], socket.NI_NUMERICHOST)[0] for info in infos))
-    except (OSError, UnicodeError):
-        return ()
 
 
 def outward_address(towards: Iterable[str] = ()) -> str:

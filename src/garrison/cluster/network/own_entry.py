@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from garrison.config.model import AuthConfig, ManagerConfig, RemoteConfig
+from garrison.config.model import ManagerConfig
 from garrison.config.sections.checks import is_address, is_loopback
 from garrison.config.sections.cluster import EVERYWHERE
 
@@ -48,12 +48,20 @@ def local_entries(members: Iterable[str], listens_on: str, view: HostView) -> li
 
 def closed_ipv6_ports(config: ManagerConfig, address: str) -> str:
     """Return "fault: remedy" for a node that announces an IPv6 `address` and takes agents on IPv4 only; else empty."""
-    blocks = [remote for remote in config.remotes if remote.connection == "secure"]
-    listeners: list[RemoteConfig | AuthConfig] = [*blocks, *([] if config.auth.disabled else [config.auth])]
-    ports = [str(listener.port) for listener in listeners if not listener.ipv6 and not listener.local_ip]
+    listeners = (config.secure_remote, None if config.auth.disabled else config.auth)
+    ports = [str(block.port) for block in listeners if block and not block.ipv6 and not block.local_ip]
     if ":" not in address or not ports:
         return ""
     return (
         f"its address is {address}, but port {', '.join(ports)} listens on IPv4 only: "
         "add <ipv6>yes</ipv6> to <remote> and <auth>, and restart"
     )
+
+
+def announced_address(config: ManagerConfig, guessed: str, connected_from: str) -> str:
+    """Return the address of the connection to the engine, unless agents reach only the `guessed` one.
+
+    A name with addresses of both families may be reached over IPv6 by a node that takes agents on IPv4 only.
+    """
+    is_guess_open = not is_loopback(guessed) and not closed_ipv6_ports(config, guessed)
+    return guessed if is_guess_open and closed_ipv6_ports(config, connected_from) else connected_from

@@ -20,6 +20,7 @@ from garrison.config.model import ClusterConfig, ManagerConfig
 from garrison.config.sections.checks import is_address
 from garrison.config.sections.cluster import EVERYWHERE, OWN_NODE
 from garrison.fabric.engine.probe_client import Prober, Reach
+from garrison.fabric.engine.process_serve import has_replicated_data
 from garrison.fabric.identity.bundle import MAX_BYTES, IdentityBundle, decode_bundle
 from garrison.fabric.identity.certificates import (
     IdentityFiles,
@@ -50,8 +51,10 @@ class Placement:
     """The address of its engine member; 0.0.0.0 for all addresses, those of IPv6 too."""
     follows_route: bool = False
     """True when `address` is a guess, which the address of the connection to the engine replaces."""
+    is_own_forwarded: bool = False
+    """True when only `<advertised_addr>` says that the own entry is this host."""
     unanswered: tuple[str, ...] = ()
-    """The entries that may be this candidate, which found no own one: no other node answers there."""
+    """The entries that may be this candidate or former member, which found no own one: no other node answers there."""
     is_final: bool = True
     """False while a later search may find the own entry."""
 
@@ -86,6 +89,8 @@ def placement_of(config: ManagerConfig, home: Home, entropy: Entropy) -> Placeme
         key = _own_key(home, entropy)
         return Placement(key=key, cluster=cluster, members=(LOOPBACK,), own=LOOPBACK, address=LOOPBACK)
     placement = place_by_interfaces(cluster, home)
+    if placement.is_own_forwarded:
+        _demand_no_other_node(placement, home, entropy)
     return _place_by_asking(placement, entropy) if placement.unanswered else placement
 
 
@@ -95,7 +100,8 @@ def place_by_interfaces(cluster: ClusterConfig, home: Home) -> Placement:
     view = view_host([*named, cluster.bind_addr, *filter(None, [cluster.advertised_addr])])
     listens_on = _listen_address(cluster, home, view)
     stated = cluster.advertised_addr or (None if listens_on in EVERYWHERE else listens_on)
-    address = stated or outward_address(address for entry in named for address in view.resolved[entry])
+    targets = [address for entry in named for address in view.resolved[entry]]
+    address = stated or outward_address(sorted(targets, key=lambda target: ":" in target))  # IPv4 first
     members = tuple(dict.fromkeys(address if entry == OWN_NODE else entry for entry in cluster.nodes))
     own = address if OWN_NODE in cluster.nodes else _own_entry(cluster, home, listens_on, view)
     bundle = _read_bundle(home, cluster) if cluster.identity else None
@@ -103,7 +109,14 @@ def place_by_interfaces(cluster: ClusterConfig, home: Home) -> Placement:
     if is_restricted and own is not None:
         found, expected = f"{own} is listed in <nodes>", "members have the key or a master's identity"
         raise ConfigError([_fault(home, cluster, found, expected)])
-    is_in_doubt = own is None and cluster.node_type == "master"
+    if members == (own,) and cluster.node_type == "worker":
+        found = f"the only entry of <nodes>, {own}, is this worker itself"
+        expected = (
+            "write the master's address there, and see that no name or <advertised_addr> makes it this host"
+        )
+        raise _contradiction(home, cluster, "nodes", found, expected)
+    was_member = len(members) > 1 and not is_restricted and has_replicated_data(home.engine)
+    is_in_doubt = own is None and (cluster.node_type == "master" or was_member)
     return Placement(
         key=cluster.key,
         bundle=bundle,
@@ -113,6 +126,7 @@ def place_by_interfaces(cluster: ClusterConfig, home: Home) -> Placement:
         address=own or address,
         listens_on=listens_on,
         follows_route=own is None and stated is None,
+        is_own_forwarded=own in view.resolved and not view.is_local(str(own)),
         unanswered=members if is_in_doubt else (),
         is_final=own is not None or is_restricted or (not is_in_doubt and all(map(is_address, members))),
     )
@@ -151,6 +165,18 @@ def _own_entry(cluster: ClusterConfig, home: Home, listens_on: str, view: HostVi
 def _contradiction(home: Home, cluster: ClusterConfig, option: str, found: str, expected: str) -> ConfigError:
     fault = Fault(path=str(home.conf), line=cluster.line_of(option), found=found, expected=expected)
     return ConfigError([fault])
+
+
+def _demand_no_other_node(placement: Placement, home: Home, entropy: Entropy) -> None:
+    """A node that has the `<advertised_addr>` of another one would start a second engine under the same entry."""
+    cluster = placement.cluster
+    with temporary_identity(placement, entropy) as files:
+        other = Prober(files).ask_engine(placement.address, cluster.port).node
+    if other not in ("", cluster.node_name):
+        found = f"<advertised_addr> is {placement.address}, but the node {other} answers there"
+        raise _contradiction(
+            home, cluster, "advertised_addr", found, "write this host's address, or remove it"
+        )
 
 
 def _place_by_asking(placement: Placement, entropy: Entropy) -> Placement:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from garrison.cluster.network.host_load import in_parallel, resolve, view_host
+from garrison.cluster.network.host_load import in_parallel, view_host
 from garrison.cluster.network.own_entry import closed_ipv6_ports
 from garrison.cluster.network.placement_load import Placement
 from garrison.cluster.network.survey import Path, PortUse, Survey
@@ -14,6 +14,7 @@ from garrison.config.sections.cluster import EVERYWHERE
 from garrison.fabric.engine.probe_client import PortProbe, Prober, try_port
 from garrison.fabric.identity.node_info import NodeInfo
 from garrison.ground import version
+from garrison.ground.connect import addresses_of
 
 _Port = tuple[str, PortUse, int]
 
@@ -25,7 +26,7 @@ def survey_members(config: ManagerConfig, placement: Placement, prober: Prober) 
     ports = [(entry, PortUse.NODES, cluster.port) for entry in others]
     if placement.own is not None:
         ports += [(entry, PortUse.MEMBERS, cluster.engine_port) for entry in others]
-    resolved = in_parallel(resolve, others)
+    resolved = in_parallel(addresses_of, others)
     faults = (placement.doubt, closed_ipv6_ports(config, placement.address), _narrow_bind(placement))
     return Survey(
         node=cluster.node_name,
@@ -50,7 +51,7 @@ def with_agent_ports(
     others = [node for node in live if node.name != survey.node and node.refreshed_at and not node.closed]
     ports = [(node.address, PortUse.AGENTS, node.agent_port) for node in others if node.serves_agents]
     ports += [(node.address, PortUse.ENROLLMENT, node.enroll_port) for node in others if node.can_enroll]
-    resolved = {**in_parallel(resolve, (node.address for node in others)), **survey.resolved}
+    resolved = {**in_parallel(addresses_of, (node.address for node in others)), **survey.resolved}
     paths = [*survey.paths, *_probe(ports, resolved, prober)]
     return replace(survey, resolved=resolved, paths=paths, live=live, absent=absent)
 

@@ -35,6 +35,8 @@ class OwnEntryWatch:
     async def run(self, stop: Stop) -> None:
         """Search until `stop`, or until the placement is final."""
         pause_s = FIRST_PAUSE_S
+        if self.placement.doubt:
+            log.error("%s", self.placement.doubt)
         while not self.placement.is_final and await pause(self._clock, pause_s, stop):
             self.placement = await asyncio.to_thread(self._search)
             if self.placement.own is not None:

@@ -82,6 +82,8 @@ class OwnStatus(Struct, kw_only=True, frozen=True):
     """Facts that an operator should know, and that are no problems."""
     refusal: str = ""
     """The reason why the node cannot join its cluster, with the remedy."""
+    start_fault: str = ""
+    """The refusal of a node that finds neither its own entry nor a master. It does not count as started."""
     lost: int
     host_drops: Mapping[str, int] = {}
     """Messages about hosts, answers to them, and alerts about vulnerabilities that were dropped, by reason."""

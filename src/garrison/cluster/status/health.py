@@ -226,9 +226,7 @@ def _node_problems(node: NodeView, view: ClusterView) -> Iterator[Problem]:
     if report.waiting_bytes > MAX_WAITING_BYTES:
         what = f"{report.waiting_bytes >> 20} MiB of alerts wait for the disk"
         yield _warning(node.name, what, "look at the speed of the disk under logs/")
-    if node.offset_s is not None and abs(node.offset_s) > MAX_OFFSET_S:
-        what = f"its clock is {abs(node.offset_s):.1f} s {'ahead of' if node.offset_s > 0 else 'behind'} the asked node's"
-        yield _warning(node.name, what, "run a time service on every node")
+    yield from clock_problems(node.name, node.offset_s)
     for text in report.problems:
         if not text.startswith("no agents are taken"):
             what, _, do = text.partition(": ")
@@ -237,6 +235,15 @@ def _node_problems(node: NodeView, view: ClusterView) -> Iterator[Problem]:
     for text in report.notices:
         what, _, do = text.partition(": ")
         yield Problem(severity=Severity.NOTICE, node=node.name, what=what, do=do)
+
+
+def clock_problems(node: str, offset_s: float | None) -> Iterator[Problem]:
+    """Yield a warning when the node's clock differs too much. `offset_s` is its time minus the asked node's."""
+    if offset_s is not None and abs(offset_s) > MAX_OFFSET_S:
+        what = (
+            f"its clock is {abs(offset_s):.1f} s {'ahead of' if offset_s > 0 else 'behind'} the asked node's"
+        )
+        yield _warning(node, what, "run a time service on every node")
 
 
 def _difference_problems(nodes: Iterable[NodeView]) -> Iterator[Problem]:

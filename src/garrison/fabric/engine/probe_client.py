@@ -37,6 +37,9 @@ MAX_GREETING_BYTES = 16 << 10
 PINGS = 2000
 """Pings in one write. Their 12 kB fill packets of every usual size, in both directions."""
 
+_SELF_SIGNED = 18
+"""OpenSSL's X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT."""
+
 _PROBE_PROTOCOL = "garrison-probe"
 """The TLS application protocol of a probe. A stand-in greets nobody else, so that no engine takes it for a member."""
 
@@ -95,8 +98,7 @@ class Prober:
             is_alive = _answers_small_packet(address, port)
             return replace(probe, reach=Reach.LOSES_LARGE_PACKETS if is_alive else Reach.STALLS)
         except OSError as error:
-            is_rejected = isinstance(error, ssl.SSLCertVerificationError) or "_ALERT_" in str(error)
-            return replace(probe, reach=Reach.OTHER_KEY if is_rejected else Reach.OTHER_PROGRAM)
+            return replace(probe, reach=Reach.OTHER_KEY if _is_other_key(error) else Reach.OTHER_PROGRAM)
 
     @contextlib.contextmanager
     def standing_in(self, address: str, port: int, name: str) -> Iterator[bool]:
@@ -131,6 +133,13 @@ def _connect(address: str, port: int) -> tuple[PortProbe, socket.socket | None]:
         return PortProbe(address=address, port=port, reach=reaches.get(type(error), Reach.NO_ROUTE)), None
     round_trip_s = time.monotonic() - began
     return PortProbe(address=address, port=port, reach=Reach.ANSWERS, round_trip_s=round_trip_s), connection
+
+
+def _is_other_key(error: OSError) -> bool:
+    """An authority signs the certificate of every engine. The ports for enrollment and the API sign their own."""
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return error.verify_code != _SELF_SIGNED
+    return "_ALERT_" in str(error)
 
 
 def _greeted(probe: PortProbe, line: bytes) -> PortProbe:

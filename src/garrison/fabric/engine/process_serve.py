@@ -346,6 +346,28 @@ def put_data_aside(folder: Path, what: str) -> None:
     log.warning("The members changed: the engine's former data (%s) is kept in %s", what, kept)
 
 
+def has_replicated_data(folder: Path) -> bool:
+    """True when an engine's `folder` has the data of one of several members; False when it cannot be read."""
+    try:
+        return (folder / "layout").read_bytes().strip() == b"replicated" and (folder / "data").exists()
+    except OSError:
+        return False
+
+
+def take_lone_data_back(folder: Path) -> None:
+    """Undoes the move of a single member's data to `data.alone`, if the engine has not run alone since. `StoreError`."""
+    layout, kept = folder / "layout", folder / "data.alone"
+    try:
+        if not kept.exists() or not layout.exists() or layout.read_bytes().strip() != b"replicated":
+            return
+        put_data_aside(folder, "replicated")
+        layout.unlink()  # first, or a start after a crash would move the returned data away again
+        kept.rename(folder / "data")
+    except OSError as error:
+        raise StoreError(str(kept), error.strerror or str(error)) from error
+    log.warning("This node is the only member again: the engine goes on with its former data")
+
+
 def _read_issued(path: Path) -> tuple[RestrictedNode, ...]:
     """The identities of the last run; none when the file is missing or damaged, because the engine brings them again."""
     try:
