@@ -92,7 +92,7 @@ test-compiled: .venv/.installed
 	@$(PYTHON) scripts/compiled_form.py
 	@GARRISON_FORM=compiled PYTHONPATH=$(CURDIR)/build/compiled $(PYTHON) -m pytest -o pythonpath=. \
 	  -n 2 --dist loadfile tests/analysis tests/alerts tests/ruleset tests/sigma tests/benchmarks \
-	  tests/wire tests/channel/protocol tests/pipeline
+	  tests/wire tests/ingest/protocol tests/pipeline
 
 bench-compiled: .venv/.installed
 	@$(PYTHON) scripts/compiled_form.py

@@ -30,8 +30,8 @@ from garrison.analysis.compile import compile_program
 from garrison.analysis.decoders.decode import Decoding
 from garrison.analysis.decoders.predecode import Header, cut_header
 from garrison.analysis.event import LOCAL_AGENT, Arrival, Event
-from garrison.analysis.load import load_folder
 from garrison.analysis.program import Program
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer, build_form
 
 CONTEXT = Context(manager_name="manager", cluster_name="wazuh", node_name="node01")

@@ -25,8 +25,8 @@ import psutil
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.load import load_folder
 from garrison.analysis.memory_table import DEFAULT_BYTES
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer, build_form
 from garrison.ruleset import FOLDER
 

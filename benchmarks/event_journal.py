@@ -16,11 +16,11 @@ from pathlib import Path
 
 import uvloop
 
-from garrison.channel.intake_server import GATHER_FOR_S
-from garrison.channel.journal_store import EventJournal, journal_folder
 from garrison.config.home import Home
 from garrison.config.model import JournalMode
-from garrison.ground.clock import SystemClock
+from garrison.core.clock import SystemClock
+from garrison.ingest.intake import GATHER_FOR_S
+from garrison.ingest.wal import EventJournal, journal_folder
 from garrison.registry.model import Agent
 from garrison.wire.agent_message import CipherMethod, derive, open_envelope, seal
 from garrison.wire.counters import START

@@ -22,16 +22,16 @@ from typing import Any
 
 from benchmarks.history_data import ADDRESS, RARE_NUMBER, RARE_WORD, day_of_events
 from benchmarks.history_probe import DAY_S, DAYS
-from garrison.alerts.attack_load import shown_mitre
+from garrison.alerts.attack_reader import shown_mitre
 from garrison.alerts.event_spool import SpoolLines
 from garrison.alerts.line import AlertLines
 from garrison.alerts.record import Context
 from garrison.alerts.rotation import ALERTS_JSON, EVENT_SPOOL, DayFile, OutputStream
 from garrison.cli.cluster.tables import table
 from garrison.history.folder_store import SegmentFolder
-from garrison.history.logs_load import read_log
 from garrison.history.seal_store import seal
 from garrison.history.segments import KINDS
+from garrison.history.source_logs import read_log
 from garrison.history.upkeep_store import own_surveys
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -61,7 +61,7 @@ def _run_sealer(logs: Path, at: float, costs: Counter[str]) -> None:
     """Start the sealer as long as a node would, and add its costs."""
     now_ms = int(at * 1000)
     while any(each.due(DAY_S) or each.merges() for each in own_surveys(logs, now_ms)):
-        command = [sys.executable, "-m", "garrison.history.sealer_serve", str(logs), str(now_ms), str(DAY_S)]
+        command = [sys.executable, "-m", "garrison.history.sealer", str(logs), str(now_ms), str(DAY_S)]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as child:
             faults, (_, status, usage) = child.stdout.read(), os.wait4(child.pid, 0)
         assert not (faults or status), faults

@@ -15,7 +15,7 @@ from pathlib import Path
 from benchmarks.analysis import read_streams
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.load import load_folder
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 
 AGENTS, ADDRESSES = 500, 50_000

@@ -19,13 +19,13 @@ DAY_S, DAYS, BARS = 86400, 7, 84
 
 
 def _forked(messages: Any, logs: Path, request: Any, head_bytes: int) -> dict[str, float]:
-    from garrison.search import engine_serve
+    from garrison.history.search import search_process
 
     mine, theirs = socket.socketpair()
     if not (child := os.fork()):
         time.monotonic = lambda: 0.0  # no time limit: at full size the former search takes minutes
         os.nice = lambda _: 0
-        engine_serve.serve(theirs, logs)
+        search_process.serve(theirs, logs)
         os._exit(0)
     theirs.close()
     mine.sendall((messages.encode_request if head_bytes else messages.encode_question)(request))
@@ -42,11 +42,11 @@ def garrison(
 ) -> dict[str, Any]:
     """Return CPU seconds, peak memory and matches of each search."""
     if is_present:
-        from garrison.search import messages
+        from garrison.history.search import messages
 
         filter_kind, find_kind, count_kind = messages.AlertFilter, messages.FindAlerts, messages.CountAlerts
     else:
-        from garrison.search import question as messages
+        from garrison.history.search import question as messages
 
         filter_kind, find_kind, count_kind = messages.Filter, messages.Find, messages.Tally
 

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from garrison.bench.result import Result, read_result
 from garrison.bench.table import number
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 WIDTH, HEIGHT = 640, 320
 LEFT, RIGHT, TOP, BOTTOM = 70, 36, 40, 50

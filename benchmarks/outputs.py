@@ -20,8 +20,8 @@ from pathlib import Path
 
 import orjson
 
-from garrison.ground.garbage import collect_rarely
-from garrison.outputs.delivery_serve import POLL_S
+from garrison.core.garbage import collect_rarely
+from garrison.outputs.delivery import POLL_S
 from tests.outputs.lab import NOW, OutputLab, alert, indexer_section, write_alerts
 from tests.outputs.peers import http_answer
 

@@ -15,13 +15,14 @@ from pathlib import Path
 
 from benchmarks.history_data import ADDRESS
 from garrison.analysis.compile import compile_program
-from garrison.analysis.load import load_folder
 from garrison.analysis.memory_table import DEFAULT_BYTES
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer, build_form, decoding_order
 from garrison.analysis.source import Source
-from garrison.ground.garbage import collect_rarely
-from garrison.history.reader_load import HistoryReader
-from garrison.rehearsal.orders import (
+from garrison.core.garbage import collect_rarely
+from garrison.history.reader import HistoryReader
+from garrison.history.rehearsal.job_process import HistoryJob
+from garrison.history.rehearsal.orders import (
     HuntTask,
     JobHeader,
     JobOrder,
@@ -31,8 +32,7 @@ from garrison.rehearsal.orders import (
     RehearsalTask,
     describe_task,
 )
-from garrison.rehearsal.period import ReplayPeriod
-from garrison.rehearsal.process_serve import HistoryJob
+from garrison.history.rehearsal.period import ReplayPeriod
 
 RULE = b"""<group name="local,"><rule id="109000" level="12" frequency="3" timeframe="600">
 <if_matched_sid>5710</if_matched_sid><same_srcip/><global_frequency/>

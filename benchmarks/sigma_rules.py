@@ -20,7 +20,7 @@ from pathlib import Path
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.load import load_folder
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer, build_form
 from garrison.analysis.sigma.model import encode_set
 from garrison.analysis.source import SourceFile

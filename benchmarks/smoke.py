@@ -26,7 +26,7 @@ from garrison.alerts.line import AlertLines
 from garrison.alerts.record import Context
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.load import load_folder
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer, build_form
 from garrison.ruleset import FOLDER
 

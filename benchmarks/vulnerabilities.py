@@ -21,9 +21,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from garrison.ground.garbage import collect_rarely
+from garrison.core.garbage import collect_rarely
 from garrison.hosts.tables import OSINFO, PACKAGES
-from garrison.vulnerabilities import questions
+from garrison.vulnerabilities import rpc
 from garrison.vulnerabilities.feeds.build_store import build_feed
 from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.findings.judged import FleetJudge
@@ -100,13 +100,13 @@ def measure_fleet(lab: FindingLab, hosts: int) -> None:
         timed("yardstick", lambda: sum(len(reader.content_ids(PACKAGES, agent)) for agent in range(hosts)))
         lab.cursor = AlertCursor(AlertPosition(reader.moment, lab.context.feed))
     lab.use(lab.root / "new", day(1))
-    print(timed("new feed: all findings", partial(lab.ask, questions.ShowExposure)))
+    print(timed("new feed: all findings", partial(lab.ask, rpc.ShowExposure)))
     print(timed("new feed: alerts, on the master", partial(count_events, lab)), "events")
     lab.put(1, PACKAGES, day(2), **deb("sudo", "1.9.13p3-1"))
     print(timed("new package: alerts", partial(count_events, lab)), "events")
-    print(timed("all findings of one host", partial(lab.ask, questions.ListFindings, agents=[1])).total)
-    for kind in questions.FindingQuestion.__subclasses__():
-        if kind is not questions.ExplainCve:
+    print(timed("all findings of one host", partial(lab.ask, rpc.ListFindings, agents=[1])).total)
+    for kind in rpc.FindingQuestion.__subclasses__():
+        if kind is not rpc.ExplainCve:
             timed(kind.__name__, partial(lab.ask, kind, limit=50))
     print("peak memory:", *re.findall(r"VmHWM:\s*(.*)", Path("/proc/self/status").read_text()))
 

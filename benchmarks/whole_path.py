@@ -27,19 +27,19 @@ from benchmarks.analysis import CONTEXT, read_streams
 from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.load import load_folder
 from garrison.analysis.program import Program
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer, build_form
 from garrison.bench.load.sealing import Sealer
-from garrison.channel.intake_server import GATHER_FOR_S
-from garrison.channel.peer_server import TcpPeer
-from garrison.channel.ports import AgentServerDependencies
-from garrison.channel.server import AgentServer
 from garrison.config.model import InternalOptions, RemoteConfig
-from garrison.ground.clock import SystemClock
-from garrison.ground.entropy import SystemEntropy
-from garrison.ground.garbage import collect_rarely
-from garrison.ground.tasks import Stop, start
+from garrison.core.clock import SystemClock
+from garrison.core.entropy import SystemEntropy
+from garrison.core.garbage import collect_rarely
+from garrison.core.tasks import Stop, start
+from garrison.ingest.intake import GATHER_FOR_S
+from garrison.ingest.ports import AgentServerDependencies
+from garrison.ingest.server import AgentServer
+from garrison.ingest.tcp_peer import TcpPeer
 from garrison.pipeline.events import EventPipeline
 from garrison.registry.model import Agent
 from garrison.wire.event_line import internal_location

@@ -32,9 +32,9 @@ HOT = {
         pcre2_matcher pcre2_pattern prefilter regex_pattern work_limit""",
     "analysis/rules": "conditions description index",
     "analysis/sigma": "conditions index record run windows_records",
-    "channel/protocol": "effects message_reader session",
-    "ground": "osregex",
-    "ground/limits": "scheduler",
+    "ingest/protocol": "effects message_reader session",
+    "core": "osregex",
+    "core/limits": "scheduler",
     "wire": "agent_frame agent_message counters event_line",
 }
 """The modules on the path of an event, by package. Subclasses of a compiled class must be compiled too."""

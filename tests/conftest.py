@@ -17,7 +17,7 @@ from hypothesis import HealthCheck, settings
 
 from garrison.config.home import Home
 from garrison.config.memory_names_store import memory_paths
-from garrison.ground.garbage import collect_rarely
+from garrison.core.garbage import collect_rarely
 
 if sys.dont_write_bytecode:
     # Hundreds of processes are started here. In containers, where Python often may not write beside the sources, each

@@ -64,7 +64,7 @@ def test_decisions_that_the_code_names_exist() -> None:
 
 
 def test_dotted_names_in_docstrings_exist() -> None:
-    """A name such as `garrison.fabric.link.Bucket` must lead to a module, and to a word in it."""
+    """A name such as `garrison.coordination.link.Bucket` must lead to a module, and to a word in it."""
     named = {
         name
         for folder in (SOURCE, ROOT / "tests")

@@ -83,9 +83,9 @@ REVIEWED = {
     "cli/agent_control.py": "__init__*2",
     "cluster/control/client.py": "_shown",
     "node/parts.py": "__get__ build_all*2",
-    "node/config_load.py": "_changed*2 unapplied*2",
+    "node/config_reload.py": "_changed*2 unapplied*2",
     "cluster/settings/commands.py": "_check*2",
-    "cluster/network/placement_load.py": "_read_bundle",
+    "cluster/network/placement.py": "_read_bundle",
     "outputs/destinations/kafka/client.py": "__getattr__",
     "registry/statuses/model.py": "encode_status kept_alive",
 }

@@ -9,17 +9,17 @@ from pathlib import Path
 
 import pytest
 
-from garrison.agent.serve import serve
+from garrison.agent.service import serve
 from garrison.config import template
-from garrison.ground.clock import SystemClock
-from garrison.ground.entropy import SystemEntropy
-from garrison.ground.tasks import Stop, start
+from garrison.core.clock import SystemClock
+from garrison.core.entropy import SystemEntropy
+from garrison.core.tasks import Stop, start
 from garrison.registry.model import Agent
 from garrison.wire import agent_message, control, event_line
 from garrison.wire.agent_frame import FrameReader
 from garrison.wire.agent_message import ById, CipherMethod
 from garrison.wire.merged import encode_bundle
-from tests.channel.test_server import WEB, Bundle, Node, running
+from tests.ingest.test_server import WEB, Bundle, Node, running
 from tests.support.wait import until
 
 

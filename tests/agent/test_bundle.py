@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from garrison.agent import bundle as b
 from garrison.agent.bundle import Transfer, is_inside, plain_name, surplus, unpack
 from garrison.agent.commands import AgentLogLine, RemoveFile, StoreFile, UnpackBundle
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 from garrison.wire.merged import encode_bundle
 
 

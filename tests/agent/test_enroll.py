@@ -20,7 +20,7 @@ from garrison.agent.enroll import (
     read_reply,
 )
 from garrison.agent.enroll_client import request_key
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 from garrison.wire.client_keys import KeyEntry, decode_key_line
 from tests.support.peers.scripted_manager import enrollment
 from tests.support.reference import vectors

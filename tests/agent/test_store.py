@@ -8,7 +8,7 @@ import pytest
 
 from garrison.agent.bundle import Unpacked, unpack
 from garrison.agent.store import AgentStore, CounterFile, read_text
-from garrison.ground.errors import StoreError
+from garrison.core.errors import StoreError
 from garrison.wire.client_keys import KeyEntry
 from garrison.wire.merged import encode_bundle
 from tests.support.reference import vectors

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from garrison.alerts.attack import Technique, parse_table
-from garrison.alerts.attack_load import attack_table
+from garrison.alerts.attack_reader import attack_table
 from garrison.analysis.event import MitreMark
 
 TEXT = """\

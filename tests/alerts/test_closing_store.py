@@ -11,7 +11,7 @@ import pytest
 
 from garrison.alerts.closing_store import close_days
 from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT
-from garrison.ground.errors import StoreError
+from garrison.core.errors import StoreError
 
 TODAY = date(2026, 11, 25)
 

@@ -19,8 +19,8 @@ from garrison.alerts.record import Context
 from garrison.alerts.rotation import Rotation
 from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.analysis.event import Verdict
-from garrison.ground.clock import SystemClock
-from garrison.ground.tasks import Stop, start
+from garrison.core.clock import SystemClock
+from garrison.core.tasks import Stop, start
 from tests.alerts.disks import FragileDisk
 from tests.alerts.samples import event, verdict
 from tests.support.clock import FakeClock

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT, OutputStream, Rotation
 from garrison.alerts.store import StreamStore
-from garrison.ground.errors import StoreError
+from garrison.core.errors import StoreError
 from tests.alerts.disks import FragileDisk
 
 DAY = date(2026, 11, 25)

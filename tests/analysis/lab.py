@@ -16,7 +16,7 @@ from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.memory_table import DEFAULT_BYTES
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile, Thresholds
-from garrison.ground.errors import Fault, RuleError
+from garrison.core.errors import Fault, RuleError
 
 SHIPPED = Thresholds()
 

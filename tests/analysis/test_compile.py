@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from garrison.analysis.compile import compile_usable
 from garrison.analysis.source import SourceFile
-from garrison.ground.errors import Fault
+from garrison.core.errors import Fault
 from tests.analysis.lab import child, source
 
 BROKEN = SourceFile(path="broken.xml", text=b'<group name="g,"><rule id="9"></group>')

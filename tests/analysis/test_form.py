@@ -8,7 +8,7 @@ import pytest
 
 from garrison.alerts import line
 from garrison.analysis.run import build_form
-from garrison.ground import osregex
+from garrison.core import osregex
 
 
 def test_the_form_is_the_one_asked_for() -> None:

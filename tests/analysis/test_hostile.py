@@ -14,11 +14,11 @@ from garrison.alerts.record import Context, alert_object, archive_object
 from garrison.analysis.compile import compile_program
 from garrison.analysis.decoders.decode import Decoding
 from garrison.analysis.event import Arrival
-from garrison.analysis.load import load_folder
 from garrison.analysis.rules import conditions
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile
-from garrison.ground.errors import RuleError
+from garrison.core.errors import RuleError
 from garrison.ruleset import FOLDER
 
 PROGRAM = compile_program(load_folder(FOLDER))

@@ -11,7 +11,7 @@ from garrison.analysis.memory_store import MemoryStore
 from garrison.analysis.memory_table import DIFFERENCES, STORED
 from garrison.analysis.program import Program
 from garrison.analysis.state import State, new_state
-from garrison.ground.errors import StoreError
+from garrison.core.errors import StoreError
 
 
 def loaded(queue: Path, memory_bytes: int = 1 << 20) -> State:

@@ -8,11 +8,11 @@ import pytest
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.load import load_folder
 from garrison.analysis.parsed_files import ParsedFiles
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile
-from garrison.ground.errors import Fault, RuleError
+from garrison.core.errors import Fault, RuleError
 from garrison.ruleset import FOLDER
 from tests.analysis.lab import BASE, rule, source
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
 from tests.support.api.node import ApiNode

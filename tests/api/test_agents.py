@@ -13,7 +13,7 @@ import pytest
 
 from garrison.api.agents.items import item, manager_row
 from garrison.api.route_table import all_routes
-from garrison.ground.errors import NodeAway, Refused
+from garrison.core.errors import NodeAway, Refused
 from tests.api.lab import AT, furnish
 from tests.support.api.node import ApiNode, api_node
 from tests.support.reference import vectors

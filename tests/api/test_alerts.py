@@ -11,14 +11,21 @@ from typing import Any
 
 from msgspec import structs
 
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground.errors import NodeAway, Refused
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.core.errors import NodeAway, Refused
+from garrison.history.search.live import AlertBatch
+from garrison.history.search.messages import (
+    AgentCount,
+    CountedAlerts,
+    FindAlerts,
+    FoundAlerts,
+    Hit,
+    RuleCount,
+)
+from garrison.history.search.scan import search
 from garrison.query.syntax import AndCondition, Clause
-from garrison.search.live import AlertBatch
-from garrison.search.messages import AgentCount, CountedAlerts, FindAlerts, FoundAlerts, Hit, RuleCount
-from garrison.search.scan_load import search
 from tests.api.lab import furnish
-from tests.search.written import NOON, alert, file_of, lines_of
+from tests.history.search.written import NOON, alert, file_of, lines_of
 from tests.support.api.node import ApiNode, api_node
 
 ALERTS = "/x/v1/alerts"

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from garrison.ground.errors import Fault
+from garrison.core.errors import Fault
 from tests.api.lab import furnish
 from tests.support.api.node import api_node
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 from tests.support.api.node import api_node
 
 SOME = {"actions": ["cluster:read", "cluster:restart"], "resources": ["node:id:node02"], "effect": "allow"}

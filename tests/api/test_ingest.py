@@ -12,12 +12,12 @@ import pytest
 from opentelemetry.proto.collector.logs.v1 import logs_service_pb2 as service
 
 from garrison.api.alerts.otlp import decode_logs, encode_answer
-from garrison.api.backend import ingest_answers_serve
+from garrison.api.backend import ingest as ingest_answers_serve
 from garrison.api.http.errors import ApiError
-from garrison.api.questions import IngestEvents
-from garrison.ground.errors import Refused
-from garrison.ground.tasks import start
-from tests.pipeline.test_journal_serve import NodeRun, alerted, line
+from garrison.api.rpc import IngestEvents
+from garrison.core.errors import Refused
+from garrison.core.tasks import start
+from tests.pipeline.test_wal_replay import NodeRun, alerted, line
 from tests.support.clock import FakeClock
 
 

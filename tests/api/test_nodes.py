@@ -14,10 +14,10 @@ import pytest
 from garrison.api.nodes import log_lines
 from garrison.api.nodes.node_list_views import health_item
 from garrison.api.nodes.statistics import NodeHours
-from garrison.cluster.questions.nodes import NodeHealth
+from garrison.cluster.rpc.nodes import NodeHealth
 from garrison.config import xml_json
 from garrison.config.xml import decode_xml
-from garrison.ground.errors import NodeAway, Refused
+from garrison.core.errors import NodeAway, Refused
 from tests.support.api.node import ApiNode, api_node, settings_of
 from tests.support.questions import filled
 

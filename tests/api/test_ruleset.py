@@ -17,8 +17,8 @@ from garrison.api.ruleset import items as ruleset_items
 from garrison.api.ruleset.items import RulesetFile
 from garrison.api.ruleset.store import RulesetFiles
 from garrison.config.model import FolderConfig, RulesetConfig
-from garrison.ground.errors import NodeAway, Refused
-from garrison.shared.precondition import CHANGED
+from garrison.core.errors import NodeAway, Refused
+from garrison.filesync.precondition import CHANGED
 from tests.support.api.node import ApiNode, api_node
 
 RULES = b"""<group name="mail,queue,">

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from garrison.bench.options import BenchmarkOptions, check, is_setting, parse_place, parse_rates
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 GOOD = BenchmarkOptions(scenario="steady", agents=10, seconds=1.0)
 

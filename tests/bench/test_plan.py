@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from garrison.bench.plan import AGENTS_PER_SOURCE, RESERVED_FILES, LoadLimits, is_loopback, paced, spread
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 LIMITS = LoadLimits(files=20_000, ports=28_232, cores=2)
 HERE = ["127.0.0.1"]

@@ -10,7 +10,7 @@ from garrison.bench.compare import comparison
 from garrison.bench.histogram import Histogram
 from garrison.bench.result import Result, ResultFigure, read_result
 from garrison.bench.table import grid, number, shown, text_of
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 
 def sample() -> Result:

@@ -11,7 +11,7 @@ import pytest
 from garrison.bench.options import BenchmarkOptions
 from garrison.bench.plan import LoadLimits
 from garrison.bench.result import read_result
-from garrison.bench.run_serve import BenchmarkRun
+from garrison.bench.run import BenchmarkRun
 from garrison.bench.scenarios.throughput import RateStep, note
 from garrison.bench.table import text_of
 from garrison.bench.tools_client import STATE, events_received

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from garrison.bench.usage import UsageReading, children_of, cpu_seconds, memory_bytes, short_name, used
-from garrison.bench.usage_collect import processes_of_home, read_usage
+from garrison.bench.usage_reader import processes_of_home, read_usage
 
 
 def reading(pid: int, cpu_s: float, name: str = "node") -> UsageReading:

@@ -23,7 +23,7 @@ JUDGE = """
 import json, sys
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.load import load_folder
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer, build_form
 from garrison.ruleset import FOLDER
 

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from garrison.cluster.control.client import exchange
-from garrison.ground.errors import GarrisonError
+from garrison.core.errors import GarrisonError
 from tests.network.hosts import Disk, Loopback, Namespaces, end, must
 from tests.network.site import Host, Site
 from tests.support.ports import free_ports

@@ -11,7 +11,7 @@ import time
 from dataclasses import dataclass, field
 from typing import Any
 
-from garrison.ground.errors import GarrisonError
+from garrison.core.errors import GarrisonError
 from tests.chaos.stage import Stage
 from tests.network.hosts import end
 

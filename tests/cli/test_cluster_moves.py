@@ -12,7 +12,7 @@ from garrison.cli.cluster import drain as cluster_drain
 from garrison.cli.cluster import rebalance as cluster_rebalance
 from garrison.cli.main import main
 from garrison.cluster.control import client as control_client
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 EMPTY = {
     "node": "w1", "state": "drained", "agents": 0, "moved": 7, "under_way": 1, "strayed": ["004"], "strayed_count": 2,

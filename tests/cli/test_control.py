@@ -15,7 +15,7 @@ import pytest
 from garrison.agent.requests import AgentState, state_file
 from garrison.cli import control
 from garrison.cli.control import ALONE_AFTER_S, NODE_PARTS, Service, missing_members_text, reload
-from garrison.cluster.questions.nodes import ReloadOutcome
+from garrison.cluster.rpc.nodes import ReloadOutcome
 
 FAULT = "etc/rules/local_rules.xml:3: error: rule 100001: unknown element <mach>; did you mean <match>?"
 

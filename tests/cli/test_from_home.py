@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from garrison.analysis.load import load_ruleset
+from garrison.analysis.ruleset_reader import load_ruleset
 from garrison.cli.main import main
 from garrison.config.home import Home
-from garrison.config.load import load_manager
+from garrison.config.reader import load_manager
 from garrison.registry.takeover_store import load_takeover
 from tests.cli.setup.test_init import KEY, init_manager
 

@@ -8,8 +8,8 @@ import pytest
 
 from garrison.cli.main import main
 from garrison.config.home import Home
-from garrison.config.load import load_manager
-from garrison.ground.errors import ConfigError
+from garrison.config.reader import load_manager
+from garrison.core.errors import ConfigError
 from tests.cli.setup.test_init import init_manager
 
 

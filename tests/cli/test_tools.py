@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from garrison.cli import agent_control, agent_groups, cluster_control, manage_agents
-from garrison.ground.errors import EngineAway, Refused
+from garrison.core.errors import EngineAway, Refused
 from tests.support.peers.answering import answering
 
 MASTER = {

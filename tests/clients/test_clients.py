@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from garrison.ground.errors import GarrisonError
+from garrison.core.errors import GarrisonError
 from tests.support.api.client import ApiClient, first_password
 from tests.support.client_venv import client_python
 from tests.support.cluster import GARRISON, Cluster, cluster

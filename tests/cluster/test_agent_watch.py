@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from garrison.cluster.status.agent_watch_serve import TAKEOVER_S, AgentWatch
+from garrison.cluster.status.agent_watch import TAKEOVER_S, AgentWatch
 from garrison.cluster.status.lost_agents import stranded_by
 from garrison.config.model import GlobalConfig
-from garrison.ground.tasks import Stop, start
+from garrison.core.tasks import Stop, start
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import NO_KEEPALIVE, AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable

@@ -6,7 +6,7 @@ import pytest
 
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.answers import balanced_node
-from garrison.fabric.identity.node_info import NodeInfo
+from garrison.coordination.identity.node_info import NodeInfo
 
 
 @pytest.mark.parametrize(

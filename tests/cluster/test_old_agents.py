@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from garrison.cluster.status.old_agents_serve import OldAgents
+from garrison.cluster.status.old_agents import OldAgents
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
 from tests.support.clock import FakeClock

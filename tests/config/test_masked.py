@@ -8,7 +8,7 @@ from garrison.config import xml_json
 from garrison.config.masked import masked_configuration
 from garrison.config.parse import parse_manager
 from garrison.config.xml import decode_xml
-from garrison.ground.errors import ConfigError
+from garrison.core.errors import ConfigError
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from garrison.config.nodes_edit import with_nodes
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 BEFORE = """<ossec_config>
   <!-- ours: <cluster><nodes><node>old</node></nodes></cluster> -->

@@ -9,7 +9,7 @@ import pytest
 
 from garrison.config.model import AgentConfig, FolderConfig, LabelConfig, ManagerConfig
 from garrison.config.parse import parse_agent, parse_manager
-from garrison.ground.errors import ConfigError
+from garrison.core.errors import ConfigError
 
 KEY = "0123456789abcdef0123456789abcdef"
 YES_NO = "'yes' or 'no'"

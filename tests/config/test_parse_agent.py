@@ -10,7 +10,7 @@ from garrison.config import template
 from garrison.config.agent_conf import AgentIdentity, InvalidAgentConf, apply, matches
 from garrison.config.model import AgentConfig, InternalOptions
 from garrison.config.parse import parse_agent, parse_manager
-from garrison.ground.errors import ConfigError
+from garrison.core.errors import ConfigError
 
 
 def client(options: str, rest: str = "") -> str:

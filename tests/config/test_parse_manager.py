@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from garrison.config.model import AuthConfig, ForceConfig, ManagerConfig
 from garrison.config.parse import Parsed, parse_manager
-from garrison.ground.errors import ConfigError, Fault
+from garrison.core.errors import ConfigError, Fault
 
 KEY = "0123456789abcdef0123456789abcdef"
 

@@ -23,7 +23,7 @@ from garrison.config.protected import (
 )
 from garrison.config.pushed import PushedLayer
 from garrison.config.xml import XmlElement, decode_xml
-from garrison.ground.errors import ConfigError
+from garrison.core.errors import ConfigError
 from tests.config.test_options import KEY
 
 HOME = "/var/ossec"

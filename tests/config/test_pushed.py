@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from garrison.config.model import GlobalConfig, ManagerConfig
 from garrison.config.parse import parse_manager
 from garrison.config.pushed import MAX_BYTES, PushedLayer, origin_of
-from garrison.ground.errors import ConfigError
+from garrison.core.errors import ConfigError
 
 OWN = """<ossec_config>
   <global><logall>no</logall></global>

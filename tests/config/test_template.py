@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from garrison.config.parse import parse_agent, parse_manager
 from garrison.config.template import AgentAnswers, ManagerAnswers, ServerAnswer, agent_conf, manager_conf
 from garrison.config.xml import decode_xml
-from garrison.ground.errors import ConfigError
+from garrison.core.errors import ConfigError
 
 KEY = "0123456789abcdef0123456789abcdef"
 NODE = ManagerAnswers(node_name="m-1", node_type="master", key=KEY, nodes=("10.0.0.1",))

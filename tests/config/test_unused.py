@@ -8,11 +8,11 @@ import pytest
 
 from garrison.config import agent_conf
 from garrison.config.home import Home
-from garrison.config.load import load_manager
 from garrison.config.model import ManagerConfig
 from garrison.config.parse import parse_agent, parse_manager
+from garrison.config.reader import load_manager
 from garrison.config.uploaded import check_upload
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 from tests.support.idle_node import idle_node
 from tests.support.played import played
 

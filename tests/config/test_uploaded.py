@@ -9,7 +9,7 @@ import pytest
 
 from garrison.config.home import Home
 from garrison.config.uploaded import check_upload
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 KEY = "0123456789abcdef0123456789abcdef"
 OWN = f"""<ossec_config>

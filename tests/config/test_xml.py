@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from garrison.config.xml import MAX_BYTES, XmlElement, decode_xml, encode_element
-from garrison.ground.errors import ConfigError, Fault
+from garrison.core.errors import ConfigError, Fault
 from tests.support.cost import cost_s
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.console.assets_load import assets
+from garrison.console.assets import assets
 from tests.support.console.pages import console
 from tests.support.played import played
 

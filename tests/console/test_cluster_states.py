@@ -13,25 +13,25 @@ import pytest
 
 from garrison.alerts.tally import AlertCounts
 from garrison.cluster.balance.plan import BalanceSettings, plan
-from garrison.cluster.balance.serve import share_of
+from garrison.cluster.balance.service import share_of
 from garrison.cluster.failover_commands import balance_of
-from garrison.cluster.questions.failover import DrainProgress, ListedDrain, RebalancePreview
+from garrison.cluster.rpc.failover import DrainProgress, ListedDrain, RebalancePreview
 from garrison.cluster.status.commands import status_answer
 from garrison.cluster.status.health import ClusterView, MemberView
 from garrison.cluster.status.history import ClusterMinutes, History, HistoryReading, joined
 from garrison.cluster.status.lost_agents import losses_of
 from garrison.cluster.status.report import OutputStatus
 from garrison.console.page_table import all_page_routes
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.fabric.terms import MasterTerm
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.coordination.terms import MasterTerm
+from garrison.history.rehearsal.orders import RehearsalTask
+from garrison.history.rehearsal.status import failed, final_status
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus, by_state
-from garrison.rehearsal.orders import RehearsalTask
-from garrison.rehearsal.status import failed, final_status
 from tests.api.lab import answer_plainly
 from tests.cluster.status.test_health import node, view
 from tests.console.pages.test_rules import CONFIG, lay_out
-from tests.rehearsal.past import order_of
+from tests.history.rehearsal.past import order_of
 from tests.support.api.node import ApiNode
 from tests.support.clock import FakeClock
 from tests.support.console.pages import console

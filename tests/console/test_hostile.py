@@ -12,7 +12,7 @@ from urllib.parse import quote
 import pytest
 
 from garrison.api.security import passwords
-from garrison.console.application_serve import Response
+from garrison.console.application import Response
 from garrison.console.page_table import all_page_routes
 from garrison.console.visit import digest
 from tests.api.lab import answer_plainly, furnish

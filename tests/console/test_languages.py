@@ -12,8 +12,8 @@ import pytest
 from babel.messages.extract import extract_from_file
 
 from garrison import console
-from garrison.console.catalog_load import catalogs, read_catalog
 from garrison.console.languages import CHINESE, ENGLISH, NAMES, ReaderLocale, chosen, zone_of
+from garrison.console.translations import catalogs, read_catalog
 
 FOLDER = Path(console.__file__).parent
 NOW = datetime(2026, 12, 17, 8, 15, 9, tzinfo=UTC)

@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 
 from garrison.history.folder_store import SegmentFolder
+from tests.history.search.written import NOON, alert
 from tests.history.test_upkeep_store import with_every_kind_of_file
 from tests.history.written import arrived, seal_all, spool
 from tests.outputs.test_schemas import converted, real_alerts
-from tests.search.written import NOON, alert
 
 PACKAGES = ("pyarrow==27.0.0", "polars==2.2.0", "jsonschema==4.26.0", "ocsf-json-schema==1.2.0")
 FOLDER = Path(__file__).resolve().parents[2] / "build/peers/python-readers"

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from garrison.ground.questions import encode
+from garrison.core.rpc import encode
 from garrison.vulnerabilities import exports
-from garrison.vulnerabilities.questions import ListExposedHosts, ListFindings
+from garrison.vulnerabilities.rpc import ListExposedHosts, ListFindings
 from tests.vulnerabilities.lab import FindingLab, day, deb, make_feed
 
 INSTALLED = Path(__file__).resolve().parents[2] / "build/peers/trivy"

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from garrison.core.errors import ConfigError
 from garrison.enrollment.password_store import PasswordFile
-from garrison.ground.errors import ConfigError
-from tests.shared.test_sync import Node, running
+from tests.filesync.test_sync import Node, running
 from tests.support.memory_fabric import Hub
 from tests.support.wait import until
 

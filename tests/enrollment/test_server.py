@@ -18,10 +18,10 @@ import pytest
 
 from garrison.config.home import Home
 from garrison.config.model import AuthConfig, ForceConfig
+from garrison.core.errors import ConfigError
+from garrison.core.tasks import Stop, start
 from garrison.enrollment import server
 from garrison.enrollment.server import MAX_SERVED, EnrollmentDependencies, EnrollmentServer
-from garrison.ground.errors import ConfigError
-from garrison.ground.tasks import Stop, start
 from garrison.registry.model import decode_claim, name_key
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.store import Registry

@@ -9,14 +9,14 @@ import pytest
 
 from garrison.cli.main import main
 from garrison.config.home import Home
-from garrison.config.load import load_manager
 from garrison.config.masked import masked_configuration
 from garrison.config.model import RetentionConfig
 from garrison.config.protected import refused_settings
+from garrison.config.reader import load_manager
 from garrison.config.xml import decode_xml
-from garrison.ground.errors import ConfigError
+from garrison.core.errors import ConfigError
+from tests.history.search.written import NOON
 from tests.history.written import times_of, write_alerts
-from tests.search.written import NOON
 
 
 def home_with(folder: Path, history: str = "") -> Home:

@@ -14,17 +14,17 @@ from typing import Any
 import pytest
 
 from garrison.config.model import HistoryBucketConfig, HistoryConfig
-from garrison.fabric.dispatcher import Dispatcher, ask_over
-from garrison.fabric.transfer_client import Transfers
-from garrison.ground.clock import SystemClock
-from garrison.ground.errors import Refused, StoreError
-from garrison.history.copies import serve
+from garrison.coordination.dispatcher import Dispatcher, ask_over
+from garrison.coordination.transfer import Transfers
+from garrison.core.clock import SystemClock
+from garrison.core.errors import Refused, StoreError
+from garrison.history.copies import service
 from garrison.history.copies.bucket_client import download, upload
-from garrison.history.copies.serve import HistoryCopies, ReadSegment
+from garrison.history.copies.service import HistoryCopies, ReadSegment
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.seal_store import merge
+from tests.history.search.written import NOON
 from tests.history.written import seal_all, times_of, write_alerts
-from tests.search.written import NOON
 from tests.support.ports import free_ports
 
 
@@ -54,7 +54,7 @@ def own(tmp_path: Path) -> SegmentFolder:
 def test_a_copy_follows_merges_and_survives_its_node(
     tmp_path: Path, own: SegmentFolder, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(serve, "PAGE_NAMES", 1)
+    monkeypatch.setattr(service, "PAGE_NAMES", 1)
     link: Any = DirectLink()
     link.transfers = Transfers(SystemClock())
     Dispatcher(link, link, SystemClock()).add(HistoryCopies(link, own.logs, HistoryConfig(), SystemClock()))

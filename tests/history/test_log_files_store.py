@@ -14,8 +14,8 @@ from garrison.config.model import HistoryConfig
 from garrison.config.parse import parse_manager
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.log_files_store import delete_old_log_files
-from garrison.history.sealer_serve import seal_due
-from garrison.outputs.serve import OutputSet
+from garrison.history.sealer import seal_due
+from garrison.outputs.service import OutputSet
 from tests.history.written import seal_all, write_alerts
 from tests.support.clock import FakeClock, SeededEntropy
 

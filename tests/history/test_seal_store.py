@@ -11,14 +11,14 @@ from pathlib import Path
 import pytest
 
 from garrison.config.model import HistoryConfig
-from garrison.ground.errors import StoreError
+from garrison.core.errors import StoreError
 from garrison.history.folder_store import SegmentFolder
-from garrison.history.reader_load import HistoryReader
+from garrison.history.reader import HistoryReader
 from garrison.history.seal_store import merge
 from garrison.history.upkeep_store import tidy
+from tests.history.search.test_search_process import HOSTILE
+from tests.history.search.written import NOON, alert, file_of, lines_of
 from tests.history.written import arrived, seal_all, spool, times_of, write_alerts
-from tests.search.test_engine_serve import HOSTILE
-from tests.search.written import NOON, alert, file_of, lines_of
 
 NOW_MS = int(NOON * 1000)
 
@@ -95,7 +95,7 @@ def test_a_failing_sealer_loses_and_doubles_nothing(tmp_path: Path, failure: str
 import os, resource, sys
 from pathlib import Path
 from garrison.history.folder_store import SegmentFolder
-from garrison.history.sealer_serve import seal_due
+from garrison.history.sealer import seal_due
 {FAILURES[failure]}
 print(*seal_due(Path(sys.argv[1]), {NOW_MS + 86_400_000}, 1))"""
     done = subprocess.run([sys.executable, "-c", program, tmp_path], capture_output=True, timeout=120)

@@ -10,16 +10,16 @@ from pathlib import Path
 import pytest
 
 from garrison.config.model import HistoryConfig, RetentionConfig
-from garrison.ground.clock import SystemClock
+from garrison.core.clock import SystemClock
 from garrison.history.folder_store import EXPORT_PREFIX, ROOT, SegmentFolder
-from garrison.history.keeper_serve import HistoryKeeper
-from garrison.history.logs_load import log_paths
-from garrison.history.reader_load import HistoryReader
+from garrison.history.keeper import HistoryKeeper
+from garrison.history.reader import HistoryReader
 from garrison.history.retention import StoredFile, expired
 from garrison.history.segments import DAY_MS, GONE, Kind
+from garrison.history.source_logs import log_paths
 from garrison.history.upkeep_store import own_surveys, tidy
+from tests.history.search.written import NOON, alert
 from tests.history.written import arrived, seal_all, spool, times_of, write_alerts
-from tests.search.written import NOON, alert
 
 NOW_MS = int(NOON * 1000)
 

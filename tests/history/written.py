@@ -11,11 +11,11 @@ from garrison.alerts.event_spool import SpoolLines
 from garrison.alerts.rotation import EVENT_SPOOL, DayFile
 from garrison.analysis.event import Arrival, Verdict
 from garrison.history.folder_store import SegmentFolder
-from garrison.history.logs_load import log_paths, read_log
-from garrison.history.reader_load import HistoryReader
+from garrison.history.reader import HistoryReader
 from garrison.history.seal_store import seal
 from garrison.history.segments import KINDS, Kind, Segment
-from tests.search.written import CONTEXT, alert, file_of, lines_of
+from garrison.history.source_logs import log_paths, read_log
+from tests.history.search.written import CONTEXT, alert, file_of, lines_of
 
 
 def spool(logs: Path, events: Iterable[tuple[Arrival, Verdict]]) -> None:

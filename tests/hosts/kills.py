@@ -9,7 +9,7 @@ import asyncio
 import tempfile
 from pathlib import Path
 
-from garrison.hosts.reader_load import HostRow, read_hosts
+from garrison.hosts.reader import HostRow, read_hosts
 from garrison.hosts.schema import store_path
 from garrison.hosts.tables import FILES
 from garrison.registry.model import Agent

@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import Any, Self
 
 from garrison.hosts import tables
-from garrison.hosts.reader_load import HostReader, read_hosts
+from garrison.hosts.reader import HostReader, read_hosts
 from garrison.hosts.schema import moment_of, store_path
+from garrison.hosts.store.batch import BatchOutcome, HostBatch
+from garrison.hosts.store.store import HostWriter
+from garrison.hosts.store.upkeep_store import open_store
 from garrison.hosts.tables import HostTable
-from garrison.hosts.writing.batch import BatchOutcome, HostBatch
-from garrison.hosts.writing.store import HostWriter
-from garrison.hosts.writing.upkeep_store import open_store
 from garrison.wire.event_line import decode_event
 
 START = datetime(2026, 12, 1, tzinfo=UTC)

@@ -10,8 +10,8 @@ import tempfile
 from pathlib import Path
 from random import Random
 
+from garrison.hosts.store.store import HostWriter
 from garrison.hosts.tables import FILES
-from garrison.hosts.writing.store import HostWriter
 from tests.hosts.lab import HostLab
 from tests.hosts.played_host import PlayedHost
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from garrison.agent.inventory.tables import ScannedInventoryTable, keyed_rows
 from garrison.agent.states.table import ScannedRow, ScannedTable, compact_json, decode_reply, sha1_hex
-from garrison.hosts.reader_load import read_hosts
+from garrison.hosts.reader import read_hosts
 from garrison.hosts.tables import FILES
 from tests.hosts.lab import START, HostLab, row_event
 

@@ -13,7 +13,7 @@ from garrison.agent.states.table import decode_reply
 from garrison.analysis.event import Arrival
 from garrison.analysis.run import Analyzer
 from garrison.hosts import tables
-from garrison.hosts.writing.messages import COMPONENTS
+from garrison.hosts.store.messages import COMPONENTS
 from garrison.wire.event_line import decode_event
 from tests.hosts import lossy
 from tests.hosts.lab import HostLab, line, row_event

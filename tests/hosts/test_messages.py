@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 from garrison.hosts import tables
 from garrison.hosts.schema import moment_of, time_of
+from garrison.hosts.store import budget
+from garrison.hosts.store.batch import HostBatch, decode_host_batch, encode_host_batch
 from garrison.hosts.tables import FILES, PACKAGES, PROCESSES
-from garrison.hosts.writing import budget
-from garrison.hosts.writing.batch import HostBatch, decode_host_batch, encode_host_batch
 from tests.hosts.lab import START, HostLab, line, row_event
 from tests.hosts.played_host import PlayedHost
 

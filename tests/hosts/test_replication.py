@@ -14,20 +14,20 @@ import pytest
 
 from garrison.agent.states.table import decode_reply
 from garrison.cli.backup.hosts_store import restore_hosts, save_hosts
-from garrison.fabric.client import EngineLink
-from garrison.fabric.engine.log_store import LogSpan
-from garrison.ground.clock import SystemClock
-from garrison.ground.entropy import SystemEntropy
-from garrison.ground.errors import PeerError, StoreError
-from garrison.ground.tasks import Stop, start
-from garrison.hosts.reader_load import StoreUnderRepair, read_hosts, report_damage
-from garrison.hosts.replication import intake, replica_sync, serve
+from garrison.coordination.client import EngineLink
+from garrison.coordination.nats.log_store import LogSpan
+from garrison.core.clock import SystemClock
+from garrison.core.entropy import SystemEntropy
+from garrison.core.errors import PeerError, StoreError
+from garrison.core.tasks import Stop, start
+from garrison.hosts.reader import StoreUnderRepair, read_hosts, report_damage
+from garrison.hosts.replication import intake, replica_sync, service
 from garrison.hosts.replication.positions import better_nodes
 from garrison.hosts.replication.replies_client import DUMP_AFTER_S, PROBLEM_S, STALLED_S, HostReplies
-from garrison.hosts.replication.serve import HostDependencies, HostStates
+from garrison.hosts.replication.service import HostDependencies, HostStates
 from garrison.hosts.schema import moment_of, store_path
+from garrison.hosts.store.batch import BatchOutcome, HostBatch, LogPosition, encode_host_batch
 from garrison.hosts.tables import PACKAGES
-from garrison.hosts.writing.batch import BatchOutcome, HostBatch, LogPosition, encode_host_batch
 from tests.hosts.lab import HostLab, damage_table, row_event
 from tests.hosts.played_host import started_table, synchronizing
 from tests.support.clock import FakeClock
@@ -85,7 +85,7 @@ async def test_stores_recover_from_each_other(
     lab: HostLab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(replica_sync, "RETRY_S", 0.05)
-    monkeypatch.setattr(serve, "STATUS_WITHIN_S", 0.0)
+    monkeypatch.setattr(service, "STATUS_WITHIN_S", 0.0)
     lab.put(1, PACKAGES, datetime.now(UTC) - timedelta(days=40), name="expired")
     lab.delete(1, PACKAGES, name="expired")
     lab.put(1, PACKAGES, name="saved")
@@ -211,7 +211,7 @@ async def test_a_reader_that_meets_damage_starts_the_repair(
     lab: HostLab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(replica_sync, "RETRY_S", 0.05)
-    monkeypatch.setattr(serve, "RESUME_EVERY_S", 0.05)
+    monkeypatch.setattr(service, "RESUME_EVERY_S", 0.05)
     lab.put(1, PACKAGES, name="saved")
     with HostLab(tmp_path / "b") as copy:
         copy.put(1, PACKAGES, name="saved")
@@ -259,7 +259,7 @@ async def test_a_removed_agent_keeps_its_past_until_the_retention_ends(lab: Host
 async def test_the_next_node_asks_for_the_rest_of_a_first_scan(
     lab: HostLab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(serve, "RESUME_EVERY_S", 0.05)
+    monkeypatch.setattr(service, "RESUME_EVERY_S", 0.05)
     table = started_table("packages", [{"name": name} for name in "abcde"])
     lab.apply(datetime.now(UTC) - timedelta(minutes=1))
     list(islice(synchronizing(lab, 2, table), 3))

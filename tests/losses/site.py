@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from garrison.cluster.control.client import exchange
-from garrison.ground.errors import GarrisonError
+from garrison.core.errors import GarrisonError
 from tests.chaos.stage import GARRISON, KEY, Machine, end_engine
 from tests.losses.disk import LoopDisk
 from tests.network.hosts import Loopback, end, must

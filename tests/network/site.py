@@ -28,7 +28,7 @@ from pathlib import Path
 from typing import Any
 
 from garrison.cluster.control.client import exchange
-from garrison.ground.errors import GarrisonError
+from garrison.core.errors import GarrisonError
 from tests.network.hosts import Namespaces, must
 from tests.support.wait import passes
 

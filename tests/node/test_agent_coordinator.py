@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from garrison.channel.request_client import CANNOT_SEND
+from garrison.ingest.agent_requests import CANNOT_SEND
 from garrison.node.agent_coordinator import AgentCoordinator
 from garrison.registry.statuses.store import AgentStatusTable
 from tests.support.clock import FakeClock

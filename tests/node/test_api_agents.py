@@ -6,12 +6,12 @@ import asyncio
 from pathlib import Path
 
 from garrison.api.agents.items import manager_row
-from garrison.api.backend.serve import LocalAgents
+from garrison.api.backend.service import LocalAgents
 from garrison.config.home import Home
+from garrison.filesync.group_store import GroupStore, GroupVersion, Versions
 from garrison.registry.enrollment_store import EnrollOrder
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
-from garrison.shared.group_store import GroupStore, GroupVersion, Versions
 from garrison.wire.keepalive import Keepalive
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.memory_fabric import Hub

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from garrison.config.home import Home
-from garrison.ground.errors import StoreError
+from garrison.core.errors import StoreError
 from garrison.node.formats_store import claim_formats
 
 

@@ -6,7 +6,7 @@ import asyncio
 from pathlib import Path
 
 from garrison.config.home import Home
-from garrison.node.group_faults_collect import MAX_SHOWN, GroupFaults
+from garrison.node.group_faults import MAX_SHOWN, GroupFaults
 
 LOCALFILE = "<agent_config>\n<localfile>{}</localfile></agent_config>"
 COMMAND = LOCALFILE.format("<log_format>command</log_format><command>id</command>")

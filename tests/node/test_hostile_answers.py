@@ -10,14 +10,14 @@ import pytest
 from garrison.cluster import answers
 from garrison.cluster.control.delivery_client import Delivery
 from garrison.cluster.keys.worker_claims import may_take
-from garrison.cluster.questions.agents import AskOwnAgent
-from garrison.cluster.questions.failover import DrainProgress
-from garrison.cluster.questions.nodes import FileHealth
+from garrison.cluster.rpc.agents import AskOwnAgent
+from garrison.cluster.rpc.failover import DrainProgress
+from garrison.cluster.rpc.nodes import FileHealth
 from garrison.cluster.status.report import NodeReport, OutputStatus, shortened
-from garrison.fabric.dispatcher import ask_over
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground.errors import FabricError, PeerError
-from garrison.ground.questions import convert, decode, encode
+from garrison.coordination.dispatcher import ask_over
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.core.errors import FabricError, PeerError
+from garrison.core.rpc import convert, decode, encode
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire.keepalive import Keepalive

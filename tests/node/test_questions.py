@@ -13,14 +13,14 @@ from typing import get_origin
 import pytest
 from msgspec import inspect
 
-from garrison.api.backend.answers_serve import answer_node
+from garrison.api.backend.rpc_server import answer_node
 from garrison.cluster.agent_commands import AgentCommands
-from garrison.cluster.questions.agents import AddAgent, ShowKeyLine
-from garrison.cluster.questions.status import ClockReading
-from garrison.fabric.dispatcher import HANDLERS, ApiEnvelope, ask_over
-from garrison.fabric.gateway import rights
-from garrison.ground.errors import PeerError, Refused
-from garrison.ground.questions import TABLE, Via, decode, encode
+from garrison.cluster.rpc.agents import AddAgent, ShowKeyLine
+from garrison.cluster.rpc.status import ClockReading
+from garrison.coordination.dispatcher import HANDLERS, ApiEnvelope, ask_over
+from garrison.coordination.gateway import rights
+from garrison.core.errors import PeerError, Refused
+from garrison.core.rpc import TABLE, Via, decode, encode
 from tests.support.idle_node import idle_node
 from tests.support.memory_fabric import Hub
 from tests.support.played import played

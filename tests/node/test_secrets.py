@@ -11,7 +11,7 @@ import httpx
 
 from garrison.api.route_table import all_routes
 from garrison.console.page_table import all_page_routes
-from tests.cli.diagnose.test_collect import archive_texts
+from tests.cli.diagnose.test_command import archive_texts
 from tests.support.api.client import ApiClient, first_password
 from tests.support.cluster import KEY, Cluster, cluster
 

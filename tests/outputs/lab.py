@@ -19,7 +19,7 @@ from garrison.config.outputs.model import OutputConfig
 from garrison.config.parse import parse_manager
 from garrison.outputs.catalog import make_destination
 from garrison.outputs.connection_client import MakeDestination
-from garrison.outputs.delivery_serve import OutputDelivery
+from garrison.outputs.delivery import OutputDelivery
 from garrison.outputs.destination import OutputContext
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.json_lines import read_rows

@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from garrison.ground.processes import die_with_parent
+from garrison.core.process import die_with_parent
 from tests.support.ports import free_port
 from tests.support.wait import until
 

@@ -11,7 +11,7 @@ from garrison.config.masked import masked_configuration
 from garrison.config.parse import parse_manager
 from garrison.config.protected import refused_settings
 from garrison.config.xml import decode_xml
-from garrison.ground.errors import ConfigError
+from garrison.core.errors import ConfigError
 from tests.outputs.lab import indexer_section, outputs_of
 
 MAIL = "<global><email_notification>yes</email_notification><smtp_server>mx</smtp_server><email_from>a@x</email_from><email_to>b@x</email_to></global>"

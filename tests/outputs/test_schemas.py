@@ -9,9 +9,9 @@ import pytest
 
 from garrison.outputs.alert import decode_alert
 from garrison.outputs.schemas import in_schema
+from tests.history.search.written import lines_of
 from tests.outputs.lab import NOW, Alert, alert
 from tests.ruleset.running import judge_all
-from tests.search.written import lines_of
 from tests.sigma.lab import windows
 
 

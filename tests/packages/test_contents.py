@@ -12,7 +12,7 @@ from scripts.packages import wheels
 from scripts.packages.debs import MANAGER_ONLY, ROOT
 from scripts.packages.locked import locked, server_libraries
 
-from garrison.ground.version import GARRISON
+from garrison.core.version import GARRISON
 
 
 def files(package: Path) -> set[Path]:

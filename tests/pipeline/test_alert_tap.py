@@ -8,12 +8,12 @@ from pathlib import Path
 from garrison.alerts.record import Context
 from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.analysis.compile import compile_program
-from garrison.analysis.load import load_folder
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
+from garrison.history.search.live import AlertBatch
 from garrison.pipeline.alert_tap import AlertTap
 from garrison.pipeline.events import EventPipeline
 from garrison.ruleset import FOLDER
-from garrison.search.live import AlertBatch
 from tests.support.clock import FakeClock
 
 FAILED = b"Dec 10 06:55:46 rtr sudo: eve : user NOT in sudoers ; PWD=/ ; USER=root ; COMMAND=/usr/bin/id"

@@ -12,9 +12,9 @@ from garrison.alerts.record import Context
 from garrison.alerts.sink import AlertSink, SinkPlan
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.load import load_folder
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer, decoding_order
-from garrison.channel.ports import AgentEvent
+from garrison.ingest.ports import AgentEvent
 from garrison.pipeline.events import EventPipeline
 from garrison.registry.model import Agent
 from garrison.ruleset import FOLDER

@@ -13,7 +13,7 @@ from garrison.alerts.record import Context
 from garrison.analysis.compile import compile_program
 from garrison.analysis.source import Source, SourceFile
 from garrison.config.model import RuleTestConfig
-from garrison.ground.errors import Fault
+from garrison.core.errors import Fault
 from garrison.pipeline.logtest import BadRequest, LogTestSessions, Process, Remove, not_loaded, read_request
 
 RULES = b"""<group name="t,">

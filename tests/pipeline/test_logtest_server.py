@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Any
 
 from garrison.alerts.record import Context
-from garrison.analysis.load import load_folder
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.config.model import RuleTestConfig
-from garrison.ground.clock import SystemClock
-from garrison.ground.entropy import SystemEntropy
-from garrison.ground.tasks import Stop
+from garrison.core.clock import SystemClock
+from garrison.core.entropy import SystemEntropy
+from garrison.core.tasks import Stop
 from garrison.pipeline.logtest import LogTestSessions
 from garrison.pipeline.logtest_server import LogTestServer
 from garrison.ruleset import FOLDER

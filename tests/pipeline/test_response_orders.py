@@ -15,9 +15,9 @@ from garrison.alerts.line import AlertLines
 from garrison.alerts.record import Context
 from garrison.alerts.response import ResponseOrder
 from garrison.config.model import ManagerConfig, RespondingConfig, ResponseConfig
-from garrison.ground.tasks import Stop, start
+from garrison.core.tasks import Stop, start
 from garrison.pipeline.response_orders import AGENT_BURST, RuleOrders
-from garrison.pipeline.response_serve import MAX_OF_TARGET, MAX_TRIES, ResponseSender
+from garrison.pipeline.response_sender import MAX_OF_TARGET, MAX_TRIES, ResponseSender
 from garrison.registry.statuses.model import AgentStatus
 from garrison.wire.event_line import decode_event
 from garrison.wire.response_order import encode_refusal

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from garrison.analysis.load import load_ruleset
+from garrison.analysis.ruleset_reader import load_ruleset
 from garrison.config.home import Home
 from garrison.config.model import AlertsConfig, FolderConfig, ManagerConfig, RulesetConfig
-from garrison.ground.errors import RuleError
+from garrison.core.errors import RuleError
 from garrison.pipeline.ruleset_store import RulesetStore, is_last_good
 
 CONFIG = ManagerConfig(

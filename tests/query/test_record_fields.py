@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from garrison.history.search.match import record_test
 from garrison.query.checks import parse_record_query
 from garrison.query.syntax import QueryError
-from garrison.search.match import record_test
 
 
 @pytest.mark.parametrize(

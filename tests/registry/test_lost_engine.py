@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from garrison.fabric.table_id import TableCopy, encode_table_id, read_table_id, renewed
-from garrison.ground.errors import EngineAway
+from garrison.coordination.table_id import TableCopy, encode_table_id, read_table_id, renewed
+from garrison.core.errors import EngineAway
 from garrison.registry.keys_view import RegistryView, decode_view, encode_view
 from garrison.registry.model import agent_key
 from garrison.registry.recovery_store import write_back

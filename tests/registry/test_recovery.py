@@ -6,8 +6,8 @@ import asyncio
 from dataclasses import replace
 from pathlib import Path
 
-from garrison.fabric.table_id import TableCopy
-from garrison.ground.errors import EngineAway
+from garrison.coordination.table_id import TableCopy
+from garrison.core.errors import EngineAway
 from garrison.registry.model import Agent
 from garrison.registry.recovery import plan_recovery
 from garrison.registry.recovery_store import write_back

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from garrison.config.home import Home
-from garrison.fabric.link import BucketWrite
-from garrison.ground.errors import Conflict, EngineAway, FabricError, Refused
-from garrison.ground.tasks import Stop, start
+from garrison.coordination.link import BucketWrite
+from garrison.core.errors import Conflict, EngineAway, FabricError, Refused
+from garrison.core.tasks import Stop, start
 from garrison.registry.enrollment_store import DuplicateAgent, EnrollOrder
 from garrison.registry.lookup_store import LOOKUPS_PER_S
 from garrison.registry.model import Agent, NameClaim, encode_claim, name_key

@@ -9,8 +9,8 @@ from typing import Any
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.load import load_folder
 from garrison.analysis.program import Program
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.ruleset import FOLDER
 from tests.support.reference import reference_path

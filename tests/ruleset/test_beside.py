@@ -11,9 +11,9 @@ import pytest
 
 from garrison.analysis.compile import compile_pair, compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.load import load_folder
 from garrison.analysis.parsed_files import PARSED
 from garrison.analysis.program import Program
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile, with_files
 from garrison.analysis.starter import moved_ids

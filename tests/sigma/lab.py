@@ -10,8 +10,8 @@ from xml.sax.saxutils import escape
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.load import load_folder
 from garrison.analysis.program import Program
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.analysis.sigma.model import encode_set
 from garrison.analysis.source import Source, SourceFile

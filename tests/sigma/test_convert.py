@@ -8,7 +8,7 @@ import pytest
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.source import Source
-from garrison.ground.errors import PeerError, RuleError
+from garrison.core.errors import PeerError, RuleError
 from garrison.sigma.convert import SourceOptions
 from garrison.sigma.rule_ids import decode
 from tests.sigma.lab import SigmaLab, converted, document, rule, set_file, uuid_of, windows

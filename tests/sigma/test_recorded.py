@@ -8,7 +8,7 @@ import pytest
 
 from garrison.alerts.record import Context, log_test_object
 from garrison.analysis.compile import compile_program
-from garrison.analysis.load import load_folder
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.ruleset import FOLDER
 from garrison.sigma.convert import SourceOptions, convert

@@ -12,7 +12,7 @@ import random
 from collections import deque
 from typing import TYPE_CHECKING
 
-from garrison.ground.errors import GarrisonError
+from garrison.core.errors import GarrisonError
 from garrison.registry.model import Agent
 from garrison.wire import agent_message, control
 from garrison.wire.agent_frame import FrameReader, encode_frame

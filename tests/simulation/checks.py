@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from garrison.cluster.balance import state as balance_course
 from garrison.cluster.drain import plan as drain
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 from garrison.registry import model
 from garrison.registry.model import Agent
 

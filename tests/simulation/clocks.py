@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from datetime import UTC, datetime, timedelta
 
-from garrison.ground.clock import finish_alarm
+from garrison.core.clock import finish_alarm
 
 START = datetime(2026, 11, 25, 1, 51, 24, tzinfo=UTC)
 

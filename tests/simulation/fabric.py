@@ -20,7 +20,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from typing import Any, TypeVar
 
-from garrison.fabric.link import (
+from garrison.coordination.link import (
     MAX_FILE_BYTES,
     MAX_KEY_BYTES,
     UNWATCHED,
@@ -34,11 +34,11 @@ from garrison.fabric.link import (
     FileStore,
     Removed,
 )
-from garrison.fabric.session_client import OPERATION_TIMEOUT_S
-from garrison.fabric.transfer_client import Transfers
-from garrison.ground.clock import SystemClock
-from garrison.ground.errors import EngineAway, FabricError, KeyTaken, NodeAway, Refused, WrongRevision
-from garrison.ground.tasks import Stop
+from garrison.coordination.session import OPERATION_TIMEOUT_S
+from garrison.coordination.transfer import Transfers
+from garrison.core.clock import SystemClock
+from garrison.core.errors import EngineAway, FabricError, KeyTaken, NodeAway, Refused, WrongRevision
+from garrison.core.tasks import Stop
 from tests.simulation.loop import Owner, SimLoop
 from tests.support.memory_fabric import _check_size, _matches, _remove, _Table, _watched, check_together
 
@@ -150,7 +150,7 @@ class SimHub:
 
 
 class SimLink:
-    """The link of one node process; see `garrison.fabric.link.ClusterLink`."""
+    """The link of one node process; see `garrison.coordination.link.ClusterLink`."""
 
     def __init__(self, hub: SimHub, node_name: str, owner: Owner) -> None:
         self.transfers = Transfers(SystemClock())  # no simulated part starts a transfer
@@ -333,7 +333,7 @@ class SimLink:
 
 
 class SimBucket:
-    """See `garrison.fabric.link.Bucket`."""
+    """See `garrison.coordination.link.Bucket`."""
 
     def __init__(self, link: SimLink, name: str, ttl_s: float | None) -> None:
         self._link = link
@@ -495,7 +495,7 @@ class _Watch:
 
 
 class SimFiles:
-    """See `garrison.fabric.link.FileStore`."""
+    """See `garrison.coordination.link.FileStore`."""
 
     def __init__(self, link: SimLink) -> None:
         self._link = link

@@ -1,4 +1,4 @@
-"""One manager node of a simulated world: the product's own parts, wired as `node.assemble` and `node.serve` do.
+"""One manager node of a simulated world: the product's own parts, wired as `node.assemble` and `node.service` do.
 
 Real: lease, presence, registry, status table, shared files, drain marks, draining, admission, load report, the agents'
 server with its sessions, and the commands. Not there: sockets, the engine itself, analysis and outputs.
@@ -12,37 +12,37 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from garrison.channel.peer_server import TcpPeer
-from garrison.channel.ports import AgentEvent, AgentServerDependencies
-from garrison.channel.server import AgentServer
 from garrison.cluster.admission.plan import AdmissionLimits
-from garrison.cluster.admission.serve import Admission
+from garrison.cluster.admission.service import Admission
 from garrison.cluster.agent_commands import AgentCommands
 from garrison.cluster.agent_order_commands import AgentOrderCommands
 from garrison.cluster.balance.commands import BalanceCommands, order_move
-from garrison.cluster.balance.load_serve import LoadReport
-from garrison.cluster.balance.serve import Balancer, BalancerDependencies
+from garrison.cluster.balance.load_report import LoadReport
+from garrison.cluster.balance.service import Balancer, BalancerDependencies
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.drain.commands import DrainCommands, neighbors
-from garrison.cluster.drain.serve import Draining
+from garrison.cluster.drain.service import Draining
 from garrison.cluster.drain.store import DrainMarks
 from garrison.cluster.group_commands import GroupCommands
 from garrison.cluster.leadership_commands import LeadershipCommands
 from garrison.cluster.node_commands import NodeCommands
-from garrison.cluster.status.agent_watch_serve import AgentWatch
+from garrison.cluster.status.agent_watch import AgentWatch
 from garrison.cluster.status.known_nodes_store import KnownNodes
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
-from garrison.fabric.dispatcher import Dispatcher
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
-from garrison.fabric.lease_store import Lease
-from garrison.fabric.presence_store import Presence
-from garrison.ground.tasks import Stop, TaskSet
+from garrison.coordination.dispatcher import Dispatcher
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
+from garrison.coordination.lease import Lease
+from garrison.coordination.presence import Presence
+from garrison.core.tasks import Stop, TaskSet
+from garrison.filesync.sync import SharedFiles
+from garrison.ingest.ports import AgentEvent, AgentServerDependencies
+from garrison.ingest.server import AgentServer
+from garrison.ingest.tcp_peer import TcpPeer
 from garrison.node.agent_coordinator import AgentCoordinator
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
-from garrison.shared.sync import SharedFiles
 from tests.simulation.clocks import SimClock
 from tests.simulation.fabric import SimHub, SimLink
 from tests.simulation.loop import Owner
@@ -165,7 +165,7 @@ class SimNode:
         self.coordinator.follow_changes()
 
     async def run(self) -> None:
-        """Start, run and stop the parts in the order of `node.serve`."""
+        """Start, run and stop the parts in the order of `node.service`."""
         middle, above = TaskSet("middle"), TaskSet("above")
         stop_middle, stop_above = Stop(), Stop()
         for part in (

@@ -15,8 +15,8 @@ import random
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
-from garrison.fabric.lease_store import HOLD_S, LEASE_S, TAKE_AFTER_S, Lease
-from garrison.ground.tasks import Stop, start
+from garrison.coordination.lease import HOLD_S, LEASE_S, TAKE_AFTER_S, Lease
+from garrison.core.tasks import Stop, start
 from tests.support.memory_fabric import Hub
 
 STEP_S = 0.1

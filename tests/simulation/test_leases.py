@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.fabric import lease_store as lease
+from garrison.coordination import lease
 from tests.simulation.lease_world import faults_of, run
 from tests.support.memory_fabric import MemoryBucket
 

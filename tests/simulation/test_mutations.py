@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from garrison.cluster.balance import serve as balance_serve
-from garrison.cluster.drain import serve as drain_serve
-from garrison.fabric.lease_store import KEY, Lease
-from garrison.fabric.link import Bucket, BucketWrite
-from garrison.ground.errors import EngineAway
+from garrison.cluster.balance import service as balance_serve
+from garrison.cluster.drain import service as drain_serve
+from garrison.coordination.lease import KEY, Lease
+from garrison.coordination.link import Bucket, BucketWrite
+from garrison.core.errors import EngineAway
 from garrison.node.agent_coordinator import AgentCoordinator
 from garrison.registry import model
 from garrison.registry.model import Agent
@@ -54,7 +54,7 @@ def test_a_lease_without_compare_and_set() -> None:
 
 
 def test_a_holder_that_holds_longer_than_candidates_wait() -> None:
-    said = found(NodeClasses(patches={"garrison.fabric.lease_store:HOLD_S": 30.0}), kinds=("split", "freeze"))
+    said = found(NodeClasses(patches={"garrison.coordination.lease:HOLD_S": 30.0}), kinds=("split", "freeze"))
     assert "act as the master" in said
 
 
@@ -134,7 +134,7 @@ def test_a_drain_without_a_bound() -> None:
     def all_at_once(view: drain_serve.DrainView, before: drain_serve.DrainState) -> Any:
         return tuple(view.here), before
 
-    node_classes = NodeClasses(patches={"garrison.cluster.drain.serve:next_batch": all_at_once})
+    node_classes = NodeClasses(patches={"garrison.cluster.drain.service:next_batch": all_at_once})
     assert "agents away within" in found(node_classes, agents=16, tools=40, workers=0, faults=0, first=6)
 
 
@@ -143,7 +143,7 @@ def test_a_balancer_without_a_bound() -> None:
         moves = [balance_serve.Move(agent, node) for node in candidates for agent in candidates[node]]
         return balance_serve.BalancePlan(moves=tuple(moves), loads={}, is_balanced=False)
 
-    node_classes = NodeClasses(patches={"garrison.cluster.balance.serve:plan": everybody})
+    node_classes = NodeClasses(patches={"garrison.cluster.balance.service:plan": everybody})
     assert "balancing moved" in found(node_classes, agents=10, faults=1, kinds=("clock",), first=3)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from garrison.ground.errors import GarrisonError
+from garrison.core.errors import GarrisonError
 
 if TYPE_CHECKING:
     from tests.simulation.world import World

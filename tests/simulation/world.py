@@ -27,7 +27,7 @@ from garrison.config.model import (
     ManagerConfig,
     RemoteConfig,
 )
-from garrison.ground.errors import GarrisonError
+from garrison.core.errors import GarrisonError
 from garrison.registry.enrollment_store import EnrollOrder
 from garrison.registry.model import Agent
 from tests.simulation import checks
@@ -47,11 +47,11 @@ ANSWER_WITHIN_S = 20.0
 BALANCE_BATCH = 2
 
 PATCHES: dict[str, Any] = {
-    "garrison.cluster.admission.serve:free_bytes": lambda folder: None,
+    "garrison.cluster.admission.service:free_bytes": lambda folder: None,
     "garrison.registry.statuses.sync:WRITE_EVERY_S": 0.25,
     "garrison.cluster.drain.plan:BATCH_OF_NEIGHBOR": 2,
     "garrison.cluster.balance.state:STEADY_AFTER_ELECTION_S": 5.0,
-    "garrison.cluster.balance.serve:REFUSED_FOR_S": 8.0,
+    "garrison.cluster.balance.service:REFUSED_FOR_S": 8.0,
     "garrison.cluster.balance.state:MOVED_WITHIN_S": 25.0,
     "garrison.cluster.balance.state:COOLDOWN_S": 60.0,
     "garrison.cluster.balance.state:PINNED_S": 60.0,

@@ -6,7 +6,7 @@ import asyncio
 import random
 from datetime import UTC, datetime, timedelta
 
-from garrison.ground.clock import finish_alarm
+from garrison.core.clock import finish_alarm
 
 
 class FakeClock:

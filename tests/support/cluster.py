@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from garrison.cluster.control.client import NotRunning, exchange
-from garrison.ground.errors import GarrisonError, Refused
+from garrison.core.errors import GarrisonError, Refused
 from tests.support.forked import Forked, run_garrison
 from tests.support.ports import free_ports
 from tests.support.wait import MAX_PAUSE_S, passes

@@ -13,22 +13,22 @@ from dataclasses import dataclass
 from pathlib import Path
 from unittest.mock import patch
 
-from garrison.fabric import bucket_store as bucket
-from garrison.fabric import session_client as session
-from garrison.fabric import stream_load as stream_read
-from garrison.fabric import stream_sink as stream_write
-from garrison.fabric.client import EngineLink
-from garrison.fabric.engine.conf import EngineSettings, replicas
-from garrison.fabric.engine.process_serve import Engine
-from garrison.fabric.identity.certificates import (
+from garrison.coordination import bucket_store as bucket
+from garrison.coordination import session
+from garrison.coordination import stream_reader as stream_read
+from garrison.coordination import stream_writer as stream_write
+from garrison.coordination.client import EngineLink
+from garrison.coordination.identity.certificates import (
     IdentityFiles,
     derive_authorities,
     issue_leaf,
     write_identity,
 )
-from garrison.ground.clock import SystemClock
-from garrison.ground.entropy import SystemEntropy
-from garrison.ground.tasks import Stop, start
+from garrison.coordination.nats.conf import EngineSettings, replicas
+from garrison.coordination.nats.server import Engine
+from garrison.core.clock import SystemClock
+from garrison.core.entropy import SystemEntropy
+from garrison.core.tasks import Stop, start
 from tests.support.ports import free_ports
 
 KEY = "0123456789abcdef0123456789abcdef"

@@ -23,9 +23,9 @@ _SERVER.set_forkserver_preload(
         "tests.support.forked",
         "garrison.cli.setup.init",
         "garrison.cli.cluster.command",
-        "garrison.cli.run.node_serve",
-        "garrison.api.backend.serve",
-        "garrison.node.console_serve",
+        "garrison.cli.run.node",
+        "garrison.api.backend.service",
+        "garrison.node.console",
     ]
 )
 

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 
-from garrison.fabric.gateway import message as messages
-from garrison.fabric.gateway.client import GatewayBucket
-from garrison.fabric.gateway.server import Gateway
-from garrison.fabric.link import Answer, Bucket
-from garrison.ground.questions import TABLE, A, Question, answer_type, encode
-from garrison.ground.tasks import Stop, pause
+from garrison.coordination.gateway import message as messages
+from garrison.coordination.gateway.client import GatewayBucket
+from garrison.coordination.gateway.server import Gateway
+from garrison.coordination.link import Answer, Bucket
+from garrison.core.rpc import TABLE, A, Question, answer_type, encode
+from garrison.core.tasks import Stop, pause
 from tests.support.memory_fabric import Hub
 
 
 class GatedLink:
-    """The in-memory counterpart of the link in `garrison.fabric.gateway.client`."""
+    """The in-memory counterpart of the link in `garrison.coordination.gateway.client`."""
 
     def __init__(self, hub: Hub, node_name: str, gateway: Gateway) -> None:
         self.node_name = node_name

@@ -10,9 +10,9 @@ from pathlib import Path
 
 from garrison.cli.main import main
 from garrison.config.home import Home
-from garrison.config.load import load_manager
-from garrison.ground.clock import SystemClock
-from garrison.ground.tasks import start
+from garrison.config.reader import load_manager
+from garrison.core.clock import SystemClock
+from garrison.core.tasks import start
 from garrison.node.assemble import Node
 from tests.support.clock import SeededEntropy
 from tests.support.wait import until

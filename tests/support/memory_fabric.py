@@ -1,7 +1,7 @@
 """The cluster engine in memory: several nodes on one hub, for tests without a nats-server.
 
     hub = Hub(clock)
-    link = hub.link("master")        # a garrison.fabric.link.ClusterLink
+    link = hub.link("master")        # a garrison.coordination.link.ClusterLink
     hub.cut("master")                # its operations raise EngineAway; is_connected() is False
     hub.heal("master")               # its watches deliver everything again, then CaughtUp
     hub.lose_answers("master", 1)    # the next write is carried out, and raises EngineAway all the same
@@ -9,7 +9,7 @@
     hub.lose_data()                  # it was down, and is back without its data
 
 Buckets with a time to live follow the clock handed in. It passes the same contract tests as the real
-link (tests/fabric/test_contract.py).
+link (tests/coordination/test_contract.py).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from garrison.fabric.link import (
+from garrison.coordination.link import (
     MAX_FILE_BYTES,
     MAX_KEY_BYTES,
     MAX_TOGETHER,
@@ -36,9 +36,9 @@ from garrison.fabric.link import (
     FileStore,
     Removed,
 )
-from garrison.fabric.transfer_client import Transfers
-from garrison.ground.clock import Clock, SystemClock
-from garrison.ground.errors import (
+from garrison.coordination.transfer import Transfers
+from garrison.core.clock import Clock, SystemClock
+from garrison.core.errors import (
     Conflict,
     EngineAway,
     FabricError,
@@ -47,7 +47,7 @@ from garrison.ground.errors import (
     Refused,
     WrongRevision,
 )
-from garrison.ground.tasks import Stop, start
+from garrison.core.tasks import Stop, start
 
 
 class _Wakeup:
@@ -214,7 +214,7 @@ def _revision(entry: BucketEntry | None) -> int:
 
 
 class MemoryLink:
-    """One node's link; see `garrison.fabric.link.ClusterLink`."""
+    """One node's link; see `garrison.coordination.link.ClusterLink`."""
 
     def __init__(self, hub: Hub, node_name: str) -> None:
         self.node_name = node_name
@@ -335,7 +335,7 @@ async def _ask(answer: Answer, data: bytes) -> bytes:
 
 
 class MemoryBucket:
-    """See `garrison.fabric.link.Bucket`."""
+    """See `garrison.coordination.link.Bucket`."""
 
     def __init__(self, link: MemoryLink, table: _Table) -> None:
         self._link = link
@@ -439,7 +439,7 @@ class MemoryBucket:
 
 
 class MemoryFiles:
-    """See `garrison.fabric.link.FileStore`."""
+    """See `garrison.coordination.link.FileStore`."""
 
     def __init__(self, link: MemoryLink, contents: dict[str, bytes]) -> None:
         self._link = link

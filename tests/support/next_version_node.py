@@ -10,8 +10,8 @@ import os
 import sys
 
 from garrison.cli.main import main
-from garrison.fabric import presence_store as presence
-from garrison.ground import version
+from garrison.coordination import presence
+from garrison.core import version
 
 HIGHER = "GARRISON_TEST_VERSIONS_HIGHER"
 

@@ -8,9 +8,9 @@ from typing import Any
 
 from msgspec import UNSET, UnsetType, inspect
 
-from garrison.fabric.dispatcher import Dispatcher
-from garrison.ground.clock import SystemClock
-from garrison.ground.questions import TABLE, Question, Via, convert, plain, read_question
+from garrison.coordination.dispatcher import Dispatcher
+from garrison.core.clock import SystemClock
+from garrison.core.rpc import TABLE, Question, Via, convert, plain, read_question
 
 
 def kind_named(name: str, via: Via = Via.SOCKET) -> type[Question[Any]]:

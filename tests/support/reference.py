@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 
 from garrison.analysis.compile import compile_program
-from garrison.analysis.load import load_folder
 from garrison.analysis.program import Program
+from garrison.analysis.ruleset_reader import load_folder
 
 ROOT = Path(os.environ.get("GARRISON_REFERENCE", Path(__file__).resolve().parents[3] / "shared"))
 

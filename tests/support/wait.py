@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from garrison.cluster.control.client import NotRunning
-from garrison.ground.errors import EngineAway, GarrisonError, NodeAway, Refused
+from garrison.core.errors import EngineAway, GarrisonError, NodeAway, Refused
 
 NOT_REACHED, NO_ANSWER, NO_MASTER = 3018, 3021, 3023
 """Temporary failures: a node is unreachable or busy, a table has no leader, or the cluster has no master."""

@@ -16,8 +16,8 @@ from pathlib import Path
 
 from garrison.cluster.keys.cluster_keys import ClusterKeys
 from garrison.cluster.keys.rotation_commands import RotationCommands
-from garrison.cluster.network.placement_load import Placement
-from garrison.ground.errors import GarrisonError
+from garrison.cluster.network.placement import Placement
+from garrison.core.errors import GarrisonError
 from garrison.registry.model import Agent
 from tests.simulation.agents import ModelAgent
 from tests.simulation.host import NodeClasses, SimNode
@@ -52,7 +52,7 @@ class Story:
         self._free_bytes: dict[Path, int] = {}
         self._keys: dict[str, ClusterKeys] = {}
         node_classes = NodeClasses(
-            patches={"garrison.cluster.admission.serve:free_bytes": self._free_bytes.get}
+            patches={"garrison.cluster.admission.service:free_bytes": self._free_bytes.get}
         )
         self.world = World(seed, Plan(workers=0, agents=0, balances=False), folder, node_classes)
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from garrison.ground.questions import TABLE, encode
+from garrison.core.rpc import TABLE, encode
 from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities.decisions import DecisionFile, FindingDecision
 from garrison.vulnerabilities.feeds.build_store import build_feed
@@ -20,9 +20,9 @@ from garrison.vulnerabilities.findings.messages import (
     FindingContext,
     ReportRequest,
 )
-from garrison.vulnerabilities.findings.process_serve import FindingEngine
+from garrison.vulnerabilities.findings.process import FindingEngine
 from garrison.vulnerabilities.folder_store import DECISIONS, VulnerabilityFolder
-from garrison.vulnerabilities.questions import FindingFilter, PublishedFeed
+from garrison.vulnerabilities.rpc import FindingFilter, PublishedFeed
 from tests.hosts.lab import START, HostLab
 
 KEY = Ed25519PrivateKey.from_private_bytes(bytes(32))

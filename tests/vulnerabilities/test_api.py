@@ -9,8 +9,8 @@ from typing import Any
 
 from msgspec.structs import asdict
 
-from garrison.ground.questions import TABLE, convert, plain
-from garrison.vulnerabilities.questions import FindingFilter, FindingQuestion
+from garrison.core.rpc import TABLE, convert, plain
+from garrison.vulnerabilities.rpc import FindingFilter, FindingQuestion
 from tests.api.lab import furnish
 from tests.support.api.node import api_node
 from tests.vulnerabilities.lab import A, B, FindingLab, deb, make_feed

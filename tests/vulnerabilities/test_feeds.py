@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from garrison.cli.backup.take_over import TakeoverReport, place_files
 from garrison.cli.main import main
 from garrison.config.parse import parse_manager
-from garrison.ground.errors import ConfigError
+from garrison.core.errors import ConfigError
 from garrison.vulnerabilities import folder_store
 from garrison.vulnerabilities.feed_policy import check_successor, source_statuses
 from garrison.vulnerabilities.feeds import build_store
@@ -27,7 +27,7 @@ from garrison.vulnerabilities.feeds.download_client import download_source
 from garrison.vulnerabilities.feeds.file_store import FeedFile, FeedWriter
 from garrison.vulnerabilities.feeds.model import FeedError, FeedSummary, SourceSummary
 from garrison.vulnerabilities.feeds.scores import base_score
-from garrison.vulnerabilities.questions import PublishedFeed, PublishFeed
+from garrison.vulnerabilities.rpc import PublishedFeed, PublishFeed
 from garrison.vulnerabilities.verdicts.rows import PackageQuery, case_of
 from garrison.vulnerabilities.verdicts.subject import HostPlatform, InstalledPackage, idle_kernel_reason
 from tests.vulnerabilities.lab import KEY, A, B, C, day, make_feed, tracker

@@ -14,14 +14,15 @@ from msgspec.structs import replace
 from garrison.agent.inventory.tables import keyed_rows
 from garrison.agent.states.table import decode_reply
 from garrison.cli.ruleset.logtest_jsonl import answer_all
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities import exports
 from garrison.vulnerabilities.decisions import FindingDecision, from_openvex, to_openvex
 from garrison.vulnerabilities.feeds import build_store
 from garrison.vulnerabilities.findings import changes, judged
 from garrison.vulnerabilities.findings.messages import EventRequest
-from garrison.vulnerabilities.questions import (
+from garrison.vulnerabilities.reports import ShownSeverity
+from garrison.vulnerabilities.rpc import (
     ExplainCve,
     ListCves,
     ListExposedHosts,
@@ -31,7 +32,6 @@ from garrison.vulnerabilities.questions import (
     ShowExposure,
     ShowFindingTrend,
 )
-from garrison.vulnerabilities.reports import ShownSeverity
 from tests.hosts.lab import line
 from tests.hosts.played_host import started_table, synchronize, synchronizing
 from tests.ruleset.running import judge_all

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.ground.questions import convert
+from garrison.core.rpc import convert
 from garrison.vulnerabilities.decisions import (
     FindingDecision,
     breadth_problem,

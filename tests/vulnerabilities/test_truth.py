@@ -9,7 +9,7 @@ import pytest
 
 from garrison.cli.main import main
 from garrison.vulnerabilities.feeds.file_store import FeedFile
-from garrison.vulnerabilities.questions import ListExposedHosts, ListFindings
+from garrison.vulnerabilities.rpc import ListExposedHosts, ListFindings
 from garrison.vulnerabilities.verdicts.rows import PackageQuery, case_of
 from tests.support.json_lines import read_rows
 from tests.support.reference import reference_path

@@ -9,7 +9,7 @@ import pytest
 from garrison.vulnerabilities.feeds import build_store
 from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.feeds.model import AdvisoryStatement, PackageStatement, SourceRecord
-from garrison.vulnerabilities.verdicts.judge import PackageCase
+from garrison.vulnerabilities.verdicts.matcher import PackageCase
 from garrison.vulnerabilities.verdicts.package_scope import PackageScope, scope_of
 from garrison.vulnerabilities.verdicts.streams import StreamGuide
 from garrison.vulnerabilities.verdicts.subject import (

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 from garrison.wire import (
     address,
     agent_frame,

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 from garrison.wire.proxy_header import MAX_V2_BYTES, HeaderReader, is_trusted
 
 V2 = b"\r\n\r\n\x00\r\nQUIT\n"

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 from garrison.wire import (
     agent_frame,
     agent_message,

@@ -11,7 +11,7 @@ from garrison.agent.requests import RetryRule
 from garrison.agent.sources.tail import MAX_FILES, SAMPLE_CHARS
 from garrison.config.model import AgentConfig, InternalOptions
 from garrison.config.stock_options import with_stock
-from garrison.ground.version import PROTOCOL
+from garrison.core.version import PROTOCOL
 from garrison.wire.client_keys import KeyEntry
 
 VERSION = f"v{PROTOCOL}"

@@ -16,8 +16,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from garrison.agent.commands import AgentLogLine, Command, RemoveFile, StoreFile, UnpackBundle
-from garrison.ground.errors import PeerError
-from garrison.ground.log import printable
+from garrison.core.errors import PeerError
+from garrison.core.log import printable
 from garrison.wire.control import resumed_name
 from garrison.wire.merged import decode_bundle
 

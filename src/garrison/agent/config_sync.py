@@ -10,17 +10,17 @@ from pathlib import Path
 from garrison.agent.assembly import VERSION, buffer_settings, facts, session_settings
 from garrison.agent.bundle import unpack
 from garrison.agent.commands import RemoveFile, StoreFile, UnpackBundle
-from garrison.agent.connection.session_client import AgentSessionDriver
-from garrison.agent.load import load_config
+from garrison.agent.config_reader import load_config
+from garrison.agent.connection.session_driver import AgentSessionDriver
 from garrison.agent.log import AgentLog
-from garrison.agent.response_serve import Responder
-from garrison.agent.sources.collect import Collector
-from garrison.agent.states.serve import ScanModules
+from garrison.agent.responder import Responder
+from garrison.agent.sources.collector import Collector
+from garrison.agent.states.service import ScanModules
 from garrison.agent.store import AgentStore
 from garrison.config.agent_conf import InvalidAgentConf
 from garrison.config.model import AgentConfig
-from garrison.ground.clock import Clock
-from garrison.ground.errors import ConfigError, PeerError, StoreError
+from garrison.core.clock import Clock
+from garrison.core.errors import ConfigError, PeerError, StoreError
 
 
 class ConfigurationSync:

@@ -14,8 +14,8 @@ from dataclasses import dataclass
 
 from cryptography import x509
 
-from garrison.ground.errors import PeerError
-from garrison.ground.log import printable
+from garrison.core.errors import PeerError
+from garrison.core.log import printable
 from garrison.wire.address import parse_registered
 from garrison.wire.client_keys import KeyEntry
 from garrison.wire.enroll_line import SOURCE, decode_reply

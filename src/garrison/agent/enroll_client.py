@@ -18,7 +18,7 @@ from garrison.agent.enroll import (
     names_address,
     read_reply,
 )
-from garrison.ground.connect import open_stream
+from garrison.core.connect import open_stream
 from garrison.wire.client_keys import KeyEntry
 from garrison.wire.enroll_line import EnrollRequest, encode_request
 

@@ -11,13 +11,13 @@ from pathlib import Path
 from garrison.agent.assembly import VERSION, enrollment_request
 from garrison.agent.commands import AgentLogLine
 from garrison.agent.config_sync import ConfigurationSync
-from garrison.agent.connection.session_client import AgentSessionDriver
+from garrison.agent.connection.session_driver import AgentSessionDriver
 from garrison.agent.enroll import OperatorLine, password_in
 from garrison.agent.enroll_client import request_key
 from garrison.agent.log import AgentLog
 from garrison.agent.store import AgentStore, read_text
-from garrison.ground.clock import Clock
-from garrison.ground.errors import PeerError, StoreError
+from garrison.core.clock import Clock
+from garrison.core.errors import PeerError, StoreError
 
 
 class KeyClient:

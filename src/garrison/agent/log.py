@@ -6,9 +6,9 @@ import logging
 from collections.abc import Callable
 
 from garrison.agent.commands import AgentLogLine
-from garrison.ground.clock import Clock
-from garrison.ground.limits.rate import RateLimit
-from garrison.ground.log import printable
+from garrison.core.clock import Clock
+from garrison.core.limits.rate import RateLimit
+from garrison.core.log import printable
 
 REPEATED_CHARS = 60
 """Warnings and errors count as repeated when they begin with the same characters. Half as many may hide different lines;

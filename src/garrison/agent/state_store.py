@@ -9,14 +9,14 @@ from datetime import timedelta
 
 from garrison.agent.assembly import internal_view
 from garrison.agent.commands import Status
-from garrison.agent.connection.session_client import AgentSessionDriver
+from garrison.agent.connection.session_driver import AgentSessionDriver
 from garrison.agent.log import AgentLog
 from garrison.agent.requests import AgentState, AgentView, state_file
-from garrison.agent.sources.collect import Collector
+from garrison.agent.sources.collector import Collector
 from garrison.agent.store import AgentStore
 from garrison.config.model import AgentConfig
-from garrison.ground.clock import Clock
-from garrison.ground.errors import StoreError
+from garrison.core.clock import Clock
+from garrison.core.errors import StoreError
 
 
 class StateReport:

@@ -12,10 +12,10 @@ import stat
 from pathlib import Path
 
 from garrison.agent.bundle import BUNDLE, Unpacked, surplus
-from garrison.agent.sources.journal import is_cursor
+from garrison.agent.sources.journald import is_cursor
 from garrison.agent.sources.tail import FilePattern, Position, decode_positions, encode_positions
-from garrison.ground.errors import StoreError
-from garrison.ground.files import write_atomic
+from garrison.core.errors import StoreError
+from garrison.core.files import write_atomic
 from garrison.wire.client_keys import KeyEntry, decode_key_file, encode_key_file
 from garrison.wire.counters import START, Counters, decode_counters, encode_counters
 

@@ -33,9 +33,9 @@ from garrison.alerts.rotation import (
 from garrison.alerts.store import Disk, StreamStore
 from garrison.alerts.tally import AlertCounts, AlertTally
 from garrison.alerts.unwritten_store import UnwrittenStore
-from garrison.ground.clock import Clock
-from garrison.ground.errors import StoreError
-from garrison.ground.tasks import Stop, Wakeup, every, pause
+from garrison.core.clock import Clock
+from garrison.core.errors import StoreError
+from garrison.core.tasks import Stop, Wakeup, every, pause
 
 log = logging.getLogger(__name__)
 

@@ -23,8 +23,8 @@ from garrison.alerts.rotation import (
     day_ends,
     sum_text,
 )
-from garrison.ground.errors import StoreError
-from garrison.ground.files import write_atomic
+from garrison.core.errors import StoreError
+from garrison.core.files import write_atomic
 
 FILE_MODE = 0o640
 COMPRESSION_LEVEL = 6

@@ -27,7 +27,7 @@ from garrison.alerts.json_text import PRINTABLE_ASCII, encode_json, table_keepin
 from garrison.alerts.labels import Labels
 from garrison.alerts.rotation import MONTHS
 from garrison.analysis.event import Event, Verdict
-from garrison.ground.log import FOREIGN_BYTES, printable
+from garrison.core.log import FOREIGN_BYTES, printable
 
 KEEPALIVE_PLACE: Final = b"ossec-keepalive"
 MAX_TOKEN_BYTES: Final = 1023

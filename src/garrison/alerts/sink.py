@@ -16,8 +16,8 @@ from garrison.alerts.record import Context
 from garrison.alerts.rotation import ALERTS_JSON, ALERTS_TEXT, EVENT_SPOOL
 from garrison.alerts.store import Disk, SystemDisk
 from garrison.analysis.event import Arrival, Verdict
-from garrison.ground.clock import Clock
-from garrison.ground.tasks import Stop
+from garrison.core.clock import Clock
+from garrison.core.tasks import Stop
 
 __all__ = ["AlertSink", "SinkPlan"]
 

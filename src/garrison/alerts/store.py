@@ -23,7 +23,7 @@ from typing import Protocol
 
 from garrison.alerts.rotation import DayFile, OutputStream, Rotation, resume, successor
 from garrison.alerts.unwritten_store import UnwrittenBytes
-from garrison.ground.errors import StoreError
+from garrison.core.errors import StoreError
 
 FILE_MODE = 0o640
 FOLDER_MODE = 0o750

@@ -24,8 +24,8 @@ from garrison.alerts.rotation import (
     FIREWALL_TEXT,
     DayFile,
 )
-from garrison.ground.errors import StoreError
-from garrison.ground.files import write_atomic
+from garrison.core.errors import StoreError
+from garrison.core.files import write_atomic
 
 FILE_MODE = 0o640
 STREAMS = {

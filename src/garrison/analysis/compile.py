@@ -20,7 +20,7 @@ from garrison.analysis.sigma.exceptions import SigmaExceptions
 from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.analysis.source import Source, SourceFile
 from garrison.analysis.starter import ROOT_IDS, is_starter, moved_ids
-from garrison.ground.errors import Fault, RuleError
+from garrison.core.errors import Fault, RuleError
 
 _ANY_DECODER = re.compile(rb"""<decoder\b[^>]*?\bname=["']([^"'<>]+)["']""", re.IGNORECASE)
 """Finds the decoders of a broken file, so that rules that name them cause no second error."""

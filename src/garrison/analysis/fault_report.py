@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 
 from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, PCRE2
 from garrison.analysis.syntax import RuleElementNode, Spot
-from garrison.ground.errors import Fault
-from garrison.ground.log import printable
+from garrison.core.errors import Fault
+from garrison.core.log import printable
 
 CATEGORIES = ("firewall", "ids", "syslog", "web-log", "squid", "windows", "host-information", "ossec")
 LANGUAGES = (OSMATCH, OSREGEX, PCRE2)

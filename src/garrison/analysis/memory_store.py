@@ -21,8 +21,8 @@ from urllib.parse import quote_from_bytes, unquote_to_bytes
 from garrison.analysis.memory import MAX_DIFFERENCE_BYTES, DifferenceKey, SeenLine
 from garrison.analysis.memory_table import STORED
 from garrison.analysis.state import State
-from garrison.ground.errors import StoreError
-from garrison.ground.files import write_atomic
+from garrison.core.errors import StoreError
+from garrison.core.files import write_atomic
 
 FILE_MODE, FOLDER_MODE = 0o640, 0o750
 HOST_FILE = ".host"

@@ -17,7 +17,7 @@ from garrison.analysis.patterns.languages import Pattern
 from garrison.analysis.patterns.prefilter import NO_PREFILTER, Prefilter
 from garrison.analysis.rules.throttle import ThrottleOption
 from garrison.analysis.sigma.program import SigmaProgram
-from garrison.ground.errors import Fault
+from garrison.core.errors import Fault
 
 AFTER_PARENT: Final = "after_parent"
 AFTER_PREMATCH: Final = "after_prematch"

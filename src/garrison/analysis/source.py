@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
-from garrison.ground.errors import Fault
+from garrison.core.errors import Fault
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -15,8 +15,8 @@ from bisect import bisect_right
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from garrison.ground.errors import Fault, RuleError
-from garrison.ground.log import printable
+from garrison.core.errors import Fault, RuleError
+from garrison.core.log import printable
 
 MAX_TEXT_BYTES = 20_480
 MAX_DEPTH = 1_024

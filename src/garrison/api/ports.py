@@ -10,20 +10,20 @@ from garrison.api.agents.index import AgentIndex
 from garrison.api.http.settings import ApiSettings
 from garrison.api.ruleset.items import RulesetFile
 from garrison.api.ruleset.store import Kind
-from garrison.api.security.accounts_serve import Accounts
-from garrison.cluster.journal.changes import Kind as Noted
+from garrison.api.security.accounts import Accounts
+from garrison.cluster.audit.changes import Kind as Noted
 from garrison.config.home import Home
-from garrison.fabric.dispatcher import Gathered
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground.clock import Clock
-from garrison.ground.errors import Fault
-from garrison.ground.questions import A, Question
-from garrison.hosts.reader_load import HostReader
+from garrison.coordination.dispatcher import Gathered
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.core.clock import Clock
+from garrison.core.errors import Fault
+from garrison.core.rpc import A, Question
+from garrison.history.search.cluster_client import SearchPort
+from garrison.history.search.live import ListenerBuffer
+from garrison.hosts.reader import HostReader
 from garrison.hosts.tables import HostTable
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
-from garrison.search.cluster_client import SearchPort
-from garrison.search.live import ListenerBuffer
 
 T = TypeVar("T")
 
@@ -135,7 +135,7 @@ class ClusterPort(Protocol):
         """Write a shared file on the master, or delete it (None); it is checked first and then published to all
         nodes.
 
-        `Refused` 412 when the present file does not match `wanted`: see `shared.precondition`.
+        `Refused` 412 when the present file does not match `wanted`: see `filesync.precondition`.
         """
         ...
 

@@ -15,8 +15,8 @@ from urllib.parse import urlencode
 
 from garrison.bench.console_pages import PageAnswer
 from garrison.bench.options import BenchmarkTarget
-from garrison.ground.connect import open_blocking_socket
-from garrison.ground.errors import Refused
+from garrison.core.connect import open_blocking_socket
+from garrison.core.errors import Refused
 
 TIMEOUT_S = 60.0
 """Half may end a run at a slow page instead of measuring it; twice delays the report of a console that hangs."""

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 AGENT_PORT = 1514
 ENROLL_PORT = 1515

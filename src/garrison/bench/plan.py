@@ -13,7 +13,7 @@ import ipaddress
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 RESERVED_FILES = 128
 """Open files of a process besides its connections. Half may be too few; twice leaves fewer agents per process."""

@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass, field
 from typing import Any, Literal
 
 from garrison.bench.histogram import Histogram
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 FORM = 1
 Better = Literal["more", "less", ""]

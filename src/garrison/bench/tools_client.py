@@ -8,10 +8,10 @@ import re
 import time
 from pathlib import Path
 
-from garrison.bench.nodes_serve import GARRISON
+from garrison.bench.own_nodes import GARRISON
 from garrison.cluster.control.client import ask
-from garrison.cluster.questions.nodes import ShowOwnStatus
-from garrison.ground.errors import GarrisonError, Refused
+from garrison.cluster.rpc.nodes import ShowOwnStatus
+from garrison.core.errors import GarrisonError, Refused
 
 TOOL_TIMEOUT_S = 600.0
 """Half may end a slow list of very many agents; twice delays the report of a tool that hangs."""

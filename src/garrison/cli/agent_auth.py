@@ -32,9 +32,9 @@ from garrison.agent.enroll_client import request_key
 from garrison.agent.store import AgentStore, read_text
 from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import find_home
-from garrison.ground.errors import PeerError, StoreError
-from garrison.ground.log import printable
-from garrison.ground.version import PROTOCOL
+from garrison.core.errors import PeerError, StoreError
+from garrison.core.log import printable
+from garrison.core.version import PROTOCOL
 
 TOOL = "agent-auth"
 VERSION = f"v{PROTOCOL}"

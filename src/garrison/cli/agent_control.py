@@ -15,7 +15,7 @@ from pathlib import Path
 from garrison.cli.stock_tool import print_log_line, print_worker_name, refuse_on_worker
 from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import NotRunning, ask, find_home
-from garrison.cluster.questions.agents import (
+from garrison.cluster.rpc.agents import (
     AgentDetails,
     BlockAddress,
     ListAgents,
@@ -27,7 +27,7 @@ from garrison.cluster.questions.agents import (
     ScanAgents,
     ShowAgent,
 )
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 TOOL = "agent_control"
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from garrison.cli.stock_tool import print_worker_name
 from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import NotRunning, ask, find_home
-from garrison.cluster.questions.groups import (
+from garrison.cluster.rpc.groups import (
     AddGroup,
     AssignGroup,
     ListGroupAgents,
@@ -27,9 +27,9 @@ from garrison.cluster.questions.groups import (
     ShowMembership,
     UnassignGroup,
 )
-from garrison.ground.errors import Refused
-from garrison.ground.log import printable
-from garrison.ground.questions import A, Question
+from garrison.core.errors import Refused
+from garrison.core.log import printable
+from garrison.core.rpc import A, Question
 
 USAGE = """
 Usage: {name} [-q] ACTION

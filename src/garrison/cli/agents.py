@@ -12,8 +12,8 @@ from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.confirmation import add_yes_option, confirm
 from garrison.cli.terminal.output import add_json_option, print_table
 from garrison.cluster.control.client import print_json
-from garrison.ground.errors import Refused
-from garrison.ground.questions import Document
+from garrison.core.errors import Refused
+from garrison.core.rpc import Document
 
 COLUMNS = {
     "id": "id", "name": "name", "status": "status", "address": "ip", "node": "node_name", "groups": "group",

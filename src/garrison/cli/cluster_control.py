@@ -15,9 +15,9 @@ from pathlib import Path
 from garrison.cli.cluster import tables as cluster_tables
 from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import NotRunning, ask, find_home
-from garrison.cluster.questions.agents import ListAgents
-from garrison.cluster.questions.nodes import ListNodes, ShowHealth, ShowRole
-from garrison.ground.errors import GarrisonError, Refused
+from garrison.cluster.rpc.agents import ListAgents
+from garrison.cluster.rpc.nodes import ListNodes, ShowHealth, ShowRole
+from garrison.core.errors import GarrisonError, Refused
 
 AGENT_STATUSES = ("active", "pending", "never_connected", "disconnected")
 

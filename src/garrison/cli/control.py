@@ -24,12 +24,12 @@ from pathlib import Path
 
 from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import NotRunning, ask, find_home
-from garrison.cluster.questions.nodes import OwnStatus, ReloadNode, ShowOwnStatus
-from garrison.config.load import load_agent, load_kind, load_manager
-from garrison.ground import version
-from garrison.ground.errors import ConfigError, Refused, StoreError
-from garrison.ground.log import printable
-from garrison.ground.processes import exit_text, python_command
+from garrison.cluster.rpc.nodes import OwnStatus, ReloadNode, ShowOwnStatus
+from garrison.config.reader import load_agent, load_kind, load_manager
+from garrison.core import version
+from garrison.core.errors import ConfigError, Refused, StoreError
+from garrison.core.log import printable
+from garrison.core.process import exit_text, python_command
 
 NODE_PARTS = (
     "wazuh-clusterd",

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from garrison.analysis.source import Source, SourceFile
-from garrison.ground.errors import Fault
-from garrison.ground.log import printable
+from garrison.core.errors import Fault
+from garrison.core.log import printable
 
 MAX_SHOWN = 100
 """Characters of the source line. Half may cut the part that explains the error; twice makes most terminals wrap."""

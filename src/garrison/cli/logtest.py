@@ -20,16 +20,16 @@ from pathlib import Path
 from typing import Any
 
 from garrison.analysis.compile import compile_program
-from garrison.analysis.load import load_folder
 from garrison.analysis.program import Program
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.cli.ruleset.check_rules import installed_source
 from garrison.cli.ruleset.logtest_client import LocalLogTest, LogTestClient, NodeLogTest, NodeUnavailable
 from garrison.cli.ruleset.logtest_jsonl import answer_lines
 from garrison.cli.ruleset.logtest_phases import expected_fields, phases_text, sigma_text, warnings_text
 from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import find_home
-from garrison.ground import version
-from garrison.ground.errors import ConfigError, RuleError
+from garrison.core import version
+from garrison.core.errors import ConfigError, RuleError
 
 TOOL = "wazuh-logtest"
 NO_NODE = "** Wazuh-logtest error when connecting with wazuh-analysisd"

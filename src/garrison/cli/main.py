@@ -16,7 +16,7 @@ from garrison.cli.subcommand import (
 )
 from garrison.cli.target.options import add_target_options, take_outer_options
 from garrison.cli.terminal.output import run_tool
-from garrison.ground import version
+from garrison.core import version
 
 
 def _module(name: str) -> SubcommandModule:  # noqa: C901  one case for each command
@@ -27,13 +27,13 @@ def _module(name: str) -> SubcommandModule:  # noqa: C901  one case for each com
 
             return init
         case "node":
-            from garrison.cli.run import node_serve
+            from garrison.cli.run import node
 
-            return node_serve
+            return node
         case "agent":
-            from garrison.cli.run import agent_serve
+            from garrison.cli.run import agent
 
-            return agent_serve
+            return agent
         case "check-config":
             from garrison.cli.setup import check_config
 
@@ -127,15 +127,15 @@ def _module(name: str) -> SubcommandModule:  # noqa: C901  one case for each com
 
             return restore
         case "bench":
-            from garrison.cli.run import bench_serve
+            from garrison.cli.run import bench
 
-            return bench_serve
+            return bench
         case "demo":
             from garrison.demo import command
 
             return command
         case "diagnose":
-            from garrison.cli.diagnose import collect
+            from garrison.cli.diagnose import command as collect
 
             return collect
         case "context":

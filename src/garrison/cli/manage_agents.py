@@ -16,10 +16,10 @@ from pathlib import Path
 from garrison.cli.stock_tool import print_log_line, print_worker_name, refuse_on_worker
 from garrison.cli.terminal.output import run_tool
 from garrison.cluster.control.client import NotRunning, ask, find_home
-from garrison.cluster.questions.agents import AddAgent, ListAgents, RemoveAgent, ReplaceAfter, ShowKeyLine
-from garrison.ground import version
-from garrison.ground.errors import Refused, error_text
-from garrison.ground.questions import A, Question
+from garrison.cluster.rpc.agents import AddAgent, ListAgents, RemoveAgent, ReplaceAfter, ShowKeyLine
+from garrison.core import version
+from garrison.core.errors import Refused, error_text
+from garrison.core.rpc import A, Question
 
 TOOL = "manage_agents"
 

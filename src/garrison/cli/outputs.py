@@ -9,9 +9,9 @@ from garrison.cli.cluster.status_text import outputs_table
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import add_json_option
 from garrison.cluster.control.client import NotRunning, print_json
-from garrison.cluster.questions.status import ShowClusterStatus
-from garrison.ground.errors import Refused
-from garrison.outputs.questions import ResendDeadLetters, SendTestAlert
+from garrison.cluster.rpc.status import ShowClusterStatus
+from garrison.core.errors import Refused
+from garrison.outputs.rpc import ResendDeadLetters, SendTestAlert
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

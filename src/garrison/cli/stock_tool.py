@@ -15,7 +15,7 @@ from datetime import datetime
 from pathlib import Path
 
 from garrison.cluster.control.client import ask
-from garrison.cluster.questions.nodes import ShowRole
+from garrison.cluster.rpc.nodes import ShowRole
 
 
 def print_log_line(tool: str, text: str, *, home: Path | None = None, level: str = "ERROR") -> None:

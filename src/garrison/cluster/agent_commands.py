@@ -11,7 +11,7 @@ from msgspec.structs import asdict, astuple
 from garrison.cluster import answers
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.node_commands import live_nodes
-from garrison.cluster.questions.agents import (
+from garrison.cluster.rpc.agents import (
     AddAgent,
     AddedAgent,
     AgentDetails,
@@ -25,10 +25,10 @@ from garrison.cluster.questions.agents import (
     agent_id,
 )
 from garrison.config.model import ForceConfig
-from garrison.fabric.dispatcher import handler
-from garrison.ground import version
-from garrison.ground.errors import PeerError, Refused
-from garrison.ground.questions import Acknowledged
+from garrison.coordination.dispatcher import handler
+from garrison.core import version
+from garrison.core.errors import PeerError, Refused
+from garrison.core.rpc import Acknowledged
 from garrison.registry.enrollment_store import EnrollOrder
 from garrison.wire.address import parse_registered
 from garrison.wire.names import is_valid_name

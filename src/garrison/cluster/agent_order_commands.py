@@ -9,10 +9,9 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from garrison.channel.ports import AgentTraffic
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.control.delivery_client import Delivery
-from garrison.cluster.questions.agents import (
+from garrison.cluster.rpc.agents import (
     AskAgent,
     AskOwnAgent,
     BlockAddress,
@@ -33,8 +32,9 @@ from garrison.cluster.questions.agents import (
     ShowOwnAgentTraffic,
     agent_id,
 )
-from garrison.fabric.dispatcher import handler
-from garrison.ground.errors import Refused
+from garrison.coordination.dispatcher import handler
+from garrison.core.errors import Refused
+from garrison.ingest.ports import AgentTraffic
 from garrison.wire import control
 
 MAX_RESPONSE_BYTES = 50_000

@@ -13,12 +13,12 @@ from msgspec.structs import asdict
 from garrison.cluster import roles as membership
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.balance.proxy_conf import BalancedNode
-from garrison.cluster.questions.agents import AgentDetails, ListedAgent
-from garrison.cluster.questions.nodes import FileHealth, ListedNode, NodeHealth, SyncPeriod
-from garrison.fabric.identity.node_info import NodeInfo
+from garrison.cluster.rpc.agents import AgentDetails, ListedAgent
+from garrison.cluster.rpc.nodes import FileHealth, ListedNode, NodeHealth, SyncPeriod
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.filesync.sync import RoundReport
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
-from garrison.shared.sync import RoundReport
 
 MANAGER_ID = "000"
 

@@ -1,6 +1,6 @@
 """The dependencies of all commands.
 
-A command answers a question of `garrison.cluster.questions`. `Refused` carries the number and text that operators know.
+A command answers a question of `garrison.cluster.rpc`. `Refused` carries the number and text that operators know.
 """
 
 from __future__ import annotations
@@ -8,21 +8,21 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
-from garrison.cluster.control.agents_serve import ConnectedAgents
+from garrison.cluster.control.connected_agents import ConnectedAgents
 from garrison.cluster.drain.store import DrainMarks
-from garrison.cluster.questions.nodes import OwnStatus, ReloadOutcome
+from garrison.cluster.rpc.nodes import OwnStatus, ReloadOutcome
 from garrison.cluster.status.known_nodes_store import KnownNodes
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
-from garrison.fabric.client import EngineLink
-from garrison.fabric.dispatcher import Dispatcher
-from garrison.fabric.lease_store import Lease
-from garrison.fabric.presence_store import Presence
-from garrison.ground.errors import Refused
+from garrison.coordination.client import EngineLink
+from garrison.coordination.dispatcher import Dispatcher
+from garrison.coordination.lease import Lease
+from garrison.coordination.presence import Presence
+from garrison.core.errors import Refused
+from garrison.filesync.sync import SharedFiles
 from garrison.registry.model import Agent
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
-from garrison.shared.sync import SharedFiles
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

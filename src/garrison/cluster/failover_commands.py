@@ -9,9 +9,9 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable
 
+from garrison.cluster.audit.changes import NODE_KINDS, JournalEntry
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.journal.changes import NODE_KINDS, JournalEntry
-from garrison.cluster.questions.failover import (
+from garrison.cluster.rpc.failover import (
     BalanceReport,
     FailoverReport,
     ListedDrain,
@@ -25,11 +25,11 @@ from garrison.cluster.questions.failover import (
     ShowOwnDrain,
     ShowRebalance,
 )
-from garrison.cluster.questions.status import ListChanges
-from garrison.fabric.dispatcher import handler
-from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, Refused
-from garrison.ground.questions import A
+from garrison.cluster.rpc.status import ListChanges
+from garrison.coordination.dispatcher import handler
+from garrison.core.clock import Clock
+from garrison.core.errors import FabricError, Refused
+from garrison.core.rpc import A
 
 PART_WITHIN_S = 3.0
 """Halved, a slow part is missing in the answer; doubled, the answer comes later while a node is down."""

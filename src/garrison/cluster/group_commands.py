@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from garrison.cluster import answers
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.questions.agents import agent_id
-from garrison.cluster.questions.groups import (
+from garrison.cluster.rpc.agents import agent_id
+from garrison.cluster.rpc.groups import (
     AddGroup,
     AssignedGroups,
     AssignGroup,
@@ -27,11 +27,11 @@ from garrison.cluster.questions.groups import (
     UnassignedGroups,
     UnassignGroup,
 )
-from garrison.fabric.dispatcher import handler
-from garrison.ground.errors import Refused
-from garrison.ground.questions import Acknowledged
+from garrison.coordination.dispatcher import handler
+from garrison.core.errors import Refused
+from garrison.core.rpc import Acknowledged
+from garrison.filesync.merge import DEFAULT_GROUP
 from garrison.registry.model import Agent
-from garrison.shared.merge import DEFAULT_GROUP
 from garrison.wire.names import MAX_GROUPS
 
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from garrison.cluster import roles as membership
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.questions.failover import (
+from garrison.cluster.rpc.failover import (
     HAND_OVER_WITHIN_S,
     HandOverLease,
     ListTerms,
@@ -14,10 +14,10 @@ from garrison.cluster.questions.failover import (
     PromoteNode,
     StepDown,
 )
-from garrison.fabric.dispatcher import handler
-from garrison.fabric.terms import MasterTerm, read_terms
-from garrison.ground.clock import Clock
-from garrison.ground.errors import Refused
+from garrison.coordination.dispatcher import handler
+from garrison.coordination.terms import MasterTerm, read_terms
+from garrison.core.clock import Clock
+from garrison.core.errors import Refused
 
 CHECK_EVERY_S = 0.05
 """Halved, waiting uses more processor time; doubled, the answer comes slightly later."""

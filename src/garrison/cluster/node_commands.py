@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from garrison.cluster import answers, roles
 from garrison.cluster.balance.proxy_conf import BalancedNode
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.questions.nodes import (
+from garrison.cluster.rpc.nodes import (
     FileHealth,
     HealthReport,
     ListBalancedNodes,
@@ -22,9 +22,9 @@ from garrison.cluster.questions.nodes import (
     ShowOwnStatus,
     ShowRole,
 )
-from garrison.fabric.dispatcher import handler
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground.errors import Refused
+from garrison.coordination.dispatcher import handler
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.core.errors import Refused
 
 
 class NodeCommands:

@@ -25,8 +25,8 @@ from garrison.config.sections.reading import Faults, Section
 from garrison.config.sections.scans import is_scan_section, with_scan_section
 from garrison.config.unused import AGENT_SECTIONS
 from garrison.config.xml import XmlElement, decode_xml
-from garrison.ground.errors import ConfigError, Fault
-from garrison.ground.log import printable
+from garrison.core.errors import ConfigError, Fault
+from garrison.core.log import printable
 
 MAX_PATTERN_BYTES = 20480
 """Limit of stock agents. Half of it disables valid patterns; those agents ignore longer ones."""

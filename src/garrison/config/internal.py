@@ -13,7 +13,7 @@ from typing import Any
 
 from garrison.config.model import InternalOptions
 from garrison.config.sections.reading import Faults, whole
-from garrison.ground.log import printable
+from garrison.core.log import printable
 
 LOCAL_FILE = "local_internal_options.conf"
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from garrison.config import xml_json
 from garrison.config.settings import shown_value
 from garrison.config.xml import decode_xml
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 
 def masked_configuration(text: str) -> str:

@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from garrison.config.home import Home
-from garrison.ground.entropy import Entropy
-from garrison.ground.errors import StoreError
-from garrison.ground.files import write_atomic
+from garrison.core.entropy import Entropy
+from garrison.core.errors import StoreError
+from garrison.core.files import write_atomic
 
 SHARED_MEMORY = Path("/dev/shm")
 

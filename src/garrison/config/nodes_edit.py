@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 _CLUSTER = re.compile(r"<cluster>(.*?)</cluster>", re.DOTALL)
 _NODES = re.compile(r"([ \t]*)<nodes>(.*?)</nodes>", re.DOTALL)

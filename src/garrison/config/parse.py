@@ -32,8 +32,8 @@ from garrison.config.sections.reading import Faults, Section, warn_attributes
 from garrison.config.sections.response import read_agent_responding, read_responding
 from garrison.config.sections.scans import ScansConfig, is_scan_section, with_scan_section
 from garrison.config.xml import XmlElement, decode_xml
-from garrison.ground.errors import ConfigError, Fault
-from garrison.ground.log import printable
+from garrison.core.errors import ConfigError, Fault
+from garrison.core.log import printable
 
 ROOT = "ossec_config"
 

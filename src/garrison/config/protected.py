@@ -20,8 +20,8 @@ from typing import Any
 from urllib.parse import unquote
 
 from garrison.config.xml import XmlElement
-from garrison.ground.errors import Fault
-from garrison.ground.log import printable
+from garrison.core.errors import Fault
+from garrison.core.log import printable
 
 PROGRAMS = frozenset({"cluster/engine_path", "global/smtp_server", "integration/name"})
 """Options that name a program or a library of the host."""

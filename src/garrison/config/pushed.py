@@ -16,7 +16,7 @@ from garrison.config.protected import refused_settings
 from garrison.config.sections.reading import Faults
 from garrison.config.settings import is_secret
 from garrison.config.xml import XmlElement
-from garrison.ground.log import printable
+from garrison.core.log import printable
 
 SECTIONS = ("global", "alerts", "ruleset", "rule_test", "auth", "command", "active-response")
 AUTH_OPTIONS = (

@@ -16,7 +16,7 @@ from garrison.config.model import ManagerConfig, RemoteConfig, ResponseConfig
 from garrison.config.outputs.mail import DailyReportConfig
 from garrison.config.settings import MASK, is_secret, without_secrets
 from garrison.config.stock_options import with_stock
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 _UNLISTED = "192.0.2.1"
 _UNIT = re.compile(r"(?:_s|_min|_)$")

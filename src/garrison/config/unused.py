@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from garrison.config.xml import XmlElement
-from garrison.ground.log import printable
+from garrison.core.log import printable
 
 HOST_SOURCES = ("localfile", "syscheck", "rootcheck", "sca", "osquery")
 """Sections that read the host of the configuration. On a manager's host, an agent reads these sources."""

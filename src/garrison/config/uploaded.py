@@ -6,12 +6,12 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from garrison.config.home import Home
-from garrison.config.load import load_layers, load_manager, load_text
 from garrison.config.parse import kind_of, parse_manager
 from garrison.config.protected import protected_values, refused_commands, refused_settings
+from garrison.config.reader import load_layers, load_manager, load_text
 from garrison.config.sections.reading import unrepaired
 from garrison.config.xml import XmlElement, decode_xml
-from garrison.ground.errors import ConfigError, Fault, Refused
+from garrison.core.errors import ConfigError, Fault, Refused
 
 MAX_SHOWN_FAULTS = 20
 """Half as many take the author more uploads; twice as many exceed the length of an answer."""

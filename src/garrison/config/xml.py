@@ -17,8 +17,8 @@ from typing import Any
 from xml.parsers import expat
 from xml.sax.saxutils import escape, quoteattr
 
-from garrison.ground.errors import ConfigError, Fault
-from garrison.ground.log import printable
+from garrison.core.errors import ConfigError, Fault
+from garrison.core.log import printable
 
 MAX_BYTES = 1024 * 1024
 """Halving it may refuse the configuration of a large site; doubling it doubles the time that a hostile file costs."""

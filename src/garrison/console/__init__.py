@@ -1,6 +1,6 @@
 """The web console: pages that show the cluster and change it.
 
 The console has no rights and no data of its own. Every page calls the HTTP API with the user's token (`ports.AskApi`,
-`visit.Visit`). `application_serve` finds the page of a request, `pages/` has one module for each topic, `templates/` the
+`visit.Visit`). `application` finds the page of a request, `pages/` has one module for each topic, `templates/` the
 HTML, `static/` scripts and styles, and `locale/` the translations.
 """

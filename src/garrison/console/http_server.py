@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from starlette.requests import Request as Asked
 from starlette.types import Receive, Scope, Send
 
-from garrison.console.application_serve import Console, ConsoleRequest
-from garrison.ground.clock import Clock
-from garrison.ground.tasks import Stop
+from garrison.console.application import Console, ConsoleRequest
+from garrison.core.clock import Clock
+from garrison.core.tasks import Stop
 from garrison.web import request as asked
 from garrison.web.port import HttpPort
 from garrison.web.response import response_of, send_within

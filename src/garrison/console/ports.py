@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
-from garrison.ground.errors import GarrisonError
+from garrison.core.errors import GarrisonError
 
 Query = Mapping[str, str | int | bool | Sequence[str] | None]
 

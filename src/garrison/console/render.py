@@ -14,10 +14,10 @@ from jinja2.runtime import Context
 from markupsafe import Markup
 
 from garrison.console.alerts import charts
-from garrison.console.assets_load import assets
-from garrison.console.catalog_load import phrasebook
+from garrison.console.assets import assets
 from garrison.console.languages import NAMES, ReaderLocale, moment_of
 from garrison.console.session import TranslatedText
+from garrison.console.translations import phrasebook
 from garrison.console.visit import query_text
 
 FOLDER = Path(__file__).parent / "templates"

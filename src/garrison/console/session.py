@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from garrison.console.agents.bulk_serve import BulkProgress
-from garrison.ground.entropy import Entropy
+from garrison.console.agents.bulk_runner import BulkProgress
+from garrison.core.entropy import Entropy
 
 IDLE_S = 1800.0
 MAX_SESSIONS, MAX_OF_USER = 2000, 20

@@ -7,7 +7,7 @@ import io
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from garrison.ground.spreadsheet import guard_cell
+from garrison.core.spreadsheet import guard_cell
 
 MARK = b"\xef\xbb\xbf"
 """A byte order mark, which spreadsheets on Chinese systems need to recognize UTF-8."""

@@ -13,13 +13,13 @@ from urllib.parse import parse_qsl, quote, urlencode
 
 import orjson
 
-from garrison.console.agents.bulk_serve import BulkOrders
+from garrison.console.agents.bulk_runner import BulkOrders
 from garrison.console.answer_cache import AnswerCache
 from garrison.console.languages import ReaderLocale
 from garrison.console.ports import ApiAnswer, ApiCall, ApiFault, AskApi, Query, fault_of
 from garrison.console.session import BrowserSession, TranslatedText
 from garrison.console.texts.foreign_text import ENCODINGS, read_as
-from garrison.ground.tasks import run_all
+from garrison.core.tasks import run_all
 
 MAX_FIELDS = 5000
 _FOREIGN = re.compile("[\ud800-\udfff]")

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.load import load_folder
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.demo.cluster_view import DemoClusterView
 from garrison.demo.hosts import DemoHosts

@@ -11,9 +11,9 @@ import secrets
 from collections.abc import Callable
 from pathlib import Path
 
-from garrison.ground.errors import ConfigError, Fault, StoreError
-from garrison.ground.files import write_atomic
-from garrison.ground.log import ProgramAdapter
+from garrison.core.errors import ConfigError, Fault, StoreError
+from garrison.core.files import write_atomic
+from garrison.core.log import ProgramAdapter
 
 log = ProgramAdapter(__name__, "wazuh-authd")
 

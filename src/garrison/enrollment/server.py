@@ -1,6 +1,6 @@
 """The enrollment server of port 1515. A client sends one line over TLS and gets one reply.
 
-A client that has sent its first byte (see `ground.listener`) waits for one of `MAX_SERVED` slots. There it has a
+A client that has sent its first byte (see `core.listener`) waits for one of `MAX_SERVED` slots. There it has a
 deadline for the TLS handshake and its line, and one for the reply. Waiting has no deadline: a fleet that enrolls at
 once waits here, so that the kernel's queue does not overflow. Sources take turns. The port also answers the health
 checks of balancers (`wire.health_check`). Source: spec/agent-channel.md 2; security classes T4, T6, T7.
@@ -18,16 +18,16 @@ from pathlib import Path
 from typing import Protocol
 
 from garrison.config.model import AuthConfig
+from garrison.core.clock import Clock
+from garrison.core.errors import ConfigError, EngineAway, FabricError, Fault, PeerError, Refused
+from garrison.core.limits.rate import RateLimit
+from garrison.core.limits.source_queue import SlotQueue
+from garrison.core.listener import PortListener, all_addresses, listening_socket, readable
+from garrison.core.log import ProgramAdapter, printable
+from garrison.core.tasks import Stop, TaskSet, first_of, pause
+from garrison.core.version import PROTOCOL
 from garrison.enrollment import policy, tls_store
 from garrison.enrollment.password_store import PasswordFile
-from garrison.ground.clock import Clock
-from garrison.ground.errors import ConfigError, EngineAway, FabricError, Fault, PeerError, Refused
-from garrison.ground.limits.rate import RateLimit
-from garrison.ground.limits.source_queue import SlotQueue
-from garrison.ground.listener import PortListener, all_addresses, listening_socket, readable
-from garrison.ground.log import ProgramAdapter, printable
-from garrison.ground.tasks import Stop, TaskSet, first_of, pause
-from garrison.ground.version import PROTOCOL
 from garrison.registry.enrollment_store import DuplicateAgent, EnrollOrder
 from garrison.registry.model import Agent
 from garrison.wire import health_check

@@ -21,8 +21,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from garrison.config.model import AuthConfig
-from garrison.ground.errors import ConfigError, Fault
-from garrison.ground.files import write_atomic
+from garrison.core.errors import ConfigError, Fault
+from garrison.core.files import write_atomic
 
 DAYS = 365
 _HOST = re.compile(r"[A-Za-z0-9.-]{1,250}")

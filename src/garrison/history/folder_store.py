@@ -21,8 +21,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote, unquote
 
-from garrison.ground.errors import StoreError
-from garrison.ground.files import sync_folder, write_atomic
+from garrison.core.errors import StoreError
+from garrison.core.files import sync_folder, write_atomic
 from garrison.history.segments import (
     DAMAGED,
     GONE,

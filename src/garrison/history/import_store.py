@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-from garrison.ground.errors import StoreError
+from garrison.core.errors import StoreError
 from garrison.history.folder_store import SegmentFolder
-from garrison.history.logs_load import BLOCK_BYTES, read_log
 from garrison.history.seal_store import seal
 from garrison.history.segments import KINDS, Segment, decode_segment
+from garrison.history.source_logs import BLOCK_BYTES, read_log
 
 _ALERT_FILES = ("*alerts*.json", "*alerts*.json.gz")
 

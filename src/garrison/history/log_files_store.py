@@ -30,7 +30,7 @@ from garrison.alerts.rotation import (
     decode_name,
 )
 from garrison.config.model import HistoryConfig, RetentionConfig
-from garrison.ground.files import write_atomic
+from garrison.core.files import write_atomic
 from garrison.history.folder_store import SegmentFolder, make_root
 from garrison.history.retention import horizon_ms
 from garrison.history.segments import DAY_MS, by_source, current

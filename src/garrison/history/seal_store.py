@@ -15,11 +15,10 @@ from typing import Any
 
 import duckdb
 
-from garrison.ground.errors import StoreError
+from garrison.core.errors import StoreError
 from garrison.history.columns import parsed
-from garrison.history.engine_load import PARQUET, HistoryEngine, file_list
+from garrison.history.database import PARQUET, HistoryEngine, file_list
 from garrison.history.folder_store import SegmentFolder, checksum_of, locked, make_root
-from garrison.history.logs_load import BLOCK_BYTES, SourceLogFile
 from garrison.history.segments import (
     GONE,
     MAX_SEGMENT_BYTES,
@@ -29,6 +28,7 @@ from garrison.history.segments import (
     by_source,
     current,
 )
+from garrison.history.source_logs import BLOCK_BYTES, SourceLogFile
 from garrison.history.text import address_words, words_of
 
 MAX_MEMORY = "512MB"

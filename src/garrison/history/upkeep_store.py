@@ -10,9 +10,8 @@ from pathlib import Path
 
 from garrison.alerts.rotation import EVENT_SPOOL
 from garrison.config.model import HistoryConfig
-from garrison.ground.errors import StoreError
+from garrison.core.errors import StoreError
 from garrison.history.folder_store import EXPORT_PREFIX, ROOT, SegmentFolder, all_folders, locked
-from garrison.history.logs_load import STREAMS, SourceLogFile, log_paths, read_log
 from garrison.history.retention import StoredFile, expired
 from garrison.history.segments import (
     DAY_MS,
@@ -28,6 +27,7 @@ from garrison.history.segments import (
     merges,
     time_text,
 )
+from garrison.history.source_logs import STREAMS, SourceLogFile, log_paths, read_log
 
 log = logging.getLogger(__name__)
 

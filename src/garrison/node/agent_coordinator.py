@@ -4,26 +4,26 @@ from __future__ import annotations
 
 from functools import partial
 
-from garrison.channel.check_client import agent_answers
-from garrison.cluster.control.agents_serve import ConnectedAgents
+from garrison.cluster.control.connected_agents import ConnectedAgents
 from garrison.cluster.control.first_groups import first_groups
 from garrison.cluster.control.master_proxy import MasterProxy
 from garrison.cluster.keys.worker_claims import may_take
-from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
-from garrison.fabric.link import ClusterLink
-from garrison.fabric.presence_store import Presence
-from garrison.ground.clock import Clock
-from garrison.ground.tasks import Stop, TaskSet
+from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
+from garrison.coordination.link import ClusterLink
+from garrison.coordination.presence import Presence
+from garrison.core.clock import Clock
+from garrison.core.tasks import Stop, TaskSet
+from garrison.filesync.merge import DEFAULT_GROUP
+from garrison.filesync.sync import SharedFiles
+from garrison.ingest.connection_checks import agent_answers
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
-from garrison.shared.merge import DEFAULT_GROUP
-from garrison.shared.sync import SharedFiles
 
 
 class AgentCoordinator:
-    """Answers the questions of the agents' server about the cluster (see `garrison.channel.ports.ClusterQuestions`).
+    """Answers the questions of the agents' server about the cluster (see `garrison.ingest.ports.ClusterQuestions`).
 
     `master` is set on a node with an issued identity, because such a node cannot write to the registry. With
     `guesses_groups` a new agent gets the groups whose files it already has.

@@ -6,14 +6,14 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from garrison.channel.listen_server import max_connections
-from garrison.channel.ports import AgentServerDependencies
-from garrison.channel.server import AgentServer
 from garrison.cluster.control.master_proxy import MasterProxy
 from garrison.enrollment.server import MAX_CLIENTS, MAX_SILENT, EnrollmentDependencies, EnrollmentServer
+from garrison.ingest.listener import max_connections
+from garrison.ingest.ports import AgentServerDependencies
+from garrison.ingest.server import AgentServer
 from garrison.pipeline.event_counts_store import FIRST_ACCEPTOR, SERVER
+from garrison.processes.acceptor.client import AcceptorPool
 from garrison.wire import node_probe
-from garrison.workers.acceptor.client import AcceptorPool
 
 if TYPE_CHECKING:
     from garrison.node.assemble import Node

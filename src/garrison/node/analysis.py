@@ -9,21 +9,21 @@ from garrison.alerts.record import Context
 from garrison.alerts.sink import AlertSink
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
-from garrison.fabric.client import EngineLink
-from garrison.ground.clock import Clock
-from garrison.ground.entropy import Entropy
+from garrison.coordination.client import EngineLink
+from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
+from garrison.history.search.alert_stream import AlertStream
 from garrison.pipeline.alert_context import alert_context
 from garrison.pipeline.alert_tap import AlertTap
-from garrison.pipeline.analyzer_serve import RulesetReloader
 from garrison.pipeline.event_counts_store import HUB, WRITTEN, EventCounts
 from garrison.pipeline.events import EventPipeline
 from garrison.pipeline.response_orders import RuleOrders
-from garrison.pipeline.response_serve import ResponseSender
+from garrison.pipeline.response_sender import ResponseSender
+from garrison.pipeline.ruleset_reloader import RulesetReloader
+from garrison.processes.analyzer.client import AnalyzerClient
+from garrison.processes.analyzer.events import AnalyzerEvents
+from garrison.processes.analyzer.ruleset import AnalyzerRuleset
 from garrison.registry.statuses.store import AgentStatusTable
-from garrison.search.stream_serve import AlertStream
-from garrison.workers.analyzer.client import AnalyzerClient
-from garrison.workers.analyzer.events import AnalyzerEvents
-from garrison.workers.analyzer.ruleset import AnalyzerRuleset
 
 
 def context_of(config: ManagerConfig, host_name: str, status_table: AgentStatusTable) -> Context:

@@ -7,11 +7,11 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from garrison.cluster.commands import CommandDependencies
-from garrison.node.config_load import read_ruleset
+from garrison.node.config_reload import read_ruleset
 
 if TYPE_CHECKING:
-    from garrison.api.backend.serve import ApiPart
-    from garrison.api.http.application_serve import Application
+    from garrison.api.backend.service import ApiPart
+    from garrison.api.http.application import Application
     from garrison.api.http.settings import ApiSettings
     from garrison.console.http_server import ConsoleServer
     from garrison.node.assemble import Node
@@ -29,11 +29,11 @@ def make_api(node: Node, command_deps: CommandDependencies) -> ApiPart | None:
     if node.is_restricted:
         log.warning("The API is not served on nodes with an issued identity: ask another node")
         return None
-    from garrison.api.backend.serve import ApiDependencies, ApiPart
+    from garrison.api.backend.service import ApiDependencies, ApiPart
 
     def make_console(application: Application, settings: ApiSettings) -> ConsoleServer:
         # Imported here, because templates and languages take some megabytes.
-        from garrison.node.console_serve import console_server
+        from garrison.node.console import console_server
 
         return console_server(application, settings, node.node_name, node.clock, node.entropy)
 

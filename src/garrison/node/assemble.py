@@ -1,6 +1,6 @@
 """One node, assembled from its configuration: this is the place where all parts meet.
 
-Each part is one row of `Node` and is built when it is first used. `garrison.node.serve` starts and stops the parts.
+Each part is one row of `Node` and is built when it is first used. `garrison.node.service` starts and stops the parts.
 """
 
 from __future__ import annotations
@@ -9,84 +9,84 @@ import os
 from functools import partial
 from typing import TYPE_CHECKING
 
-from garrison.channel.sender_budgets import node_budget
-from garrison.channel.server import AgentServer
-from garrison.channel.syslog_server import SyslogServer
-from garrison.cluster.admission.serve import Admission
-from garrison.cluster.balance.load_serve import LoadReport
-from garrison.cluster.balance.serve import Balancer
+from garrison.cluster.admission.service import Admission
+from garrison.cluster.audit.commands import JournalCommands
+from garrison.cluster.audit.store import Journal
+from garrison.cluster.balance.load_report import LoadReport
+from garrison.cluster.balance.service import Balancer
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.control.delivery_client import Delivery
 from garrison.cluster.control.master_proxy import MasterProxy
 from garrison.cluster.control.server import ControlServer
-from garrison.cluster.drain.serve import Draining
+from garrison.cluster.drain.service import Draining
 from garrison.cluster.drain.store import DrainMarks
 from garrison.cluster.joining.origin_store import load_origin
-from garrison.cluster.joining.serve import Joining
-from garrison.cluster.journal.commands import JournalCommands
-from garrison.cluster.journal.store import Journal
+from garrison.cluster.joining.service import Joining
 from garrison.cluster.keys.cluster_keys import ClusterKeys
-from garrison.cluster.members.serve import Membership
-from garrison.cluster.network.placement_load import Placement, placement_of
-from garrison.cluster.network.watch_serve import OwnEntryWatch
+from garrison.cluster.members.service import Membership
+from garrison.cluster.network.own_entry_watch import OwnEntryWatch
+from garrison.cluster.network.placement import Placement, placement_of
 from garrison.cluster.recovery.backup_commands import BackupCommands
 from garrison.cluster.recovery.commands import RecoveryCommands
-from garrison.cluster.settings.serve import PushedConfig
-from garrison.cluster.status.agent_watch_serve import AgentWatch
+from garrison.cluster.settings.service import PushedConfig
+from garrison.cluster.status.agent_watch import AgentWatch
 from garrison.cluster.status.known_nodes_store import KnownNodes
-from garrison.cluster.status.old_agents_serve import OldAgents
+from garrison.cluster.status.old_agents import OldAgents
 from garrison.config.home import Home
-from garrison.config.load import Loaded
 from garrison.config.model import ManagerConfig
+from garrison.config.reader import Loaded
+from garrison.coordination.client import EngineLink
+from garrison.coordination.dispatcher import Dispatcher
+from garrison.coordination.gateway.server import Gateway
+from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
+from garrison.coordination.lease import Lease
+from garrison.coordination.nats.server import Engine
+from garrison.coordination.presence import Presence
+from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
+from garrison.core.limits.budget import Budget
+from garrison.core.rpc import Via
+from garrison.core.tasks import Stop
 from garrison.enrollment.server import EnrollmentServer
-from garrison.fabric.client import EngineLink
-from garrison.fabric.dispatcher import Dispatcher
-from garrison.fabric.engine.process_serve import Engine
-from garrison.fabric.gateway.server import Gateway
-from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
-from garrison.fabric.lease_store import Lease
-from garrison.fabric.presence_store import Presence
-from garrison.ground.clock import Clock
-from garrison.ground.entropy import Entropy
-from garrison.ground.limits.budget import Budget
-from garrison.ground.questions import Via
-from garrison.ground.tasks import Stop
-from garrison.history.copies.serve import HistoryCopies
-from garrison.history.keeper_serve import HistoryKeeper
-from garrison.hosts.replication.serve import HostStates
+from garrison.filesync.sync import SharedFiles
+from garrison.history.copies.service import HistoryCopies
+from garrison.history.keeper import HistoryKeeper
+from garrison.history.rehearsal.node_jobs import NodeJobs
+from garrison.history.search.alert_stream import AlertStream
+from garrison.history.search.rpc_server import AlertSearch
+from garrison.hosts.replication.service import HostStates
+from garrison.ingest.sender_budgets import node_budget
+from garrison.ingest.server import AgentServer
+from garrison.ingest.syslog_server import SyslogServer
 from garrison.node import cluster_data, cluster_duties
 from garrison.node.agent_coordinator import AgentCoordinator
 from garrison.node.agent_services import make_agent_server, make_enrollment
 from garrison.node.analysis import Analysis, context_of
 from garrison.node.api import make_api
 from garrison.node.command_sets import command_dependencies, make_command_sets, make_recovery
-from garrison.node.config_load import ConfigReload, read_ruleset
+from garrison.node.config_reload import ConfigReload, read_ruleset
 from garrison.node.duties import SupervisedParts
 from garrison.node.engine_connection import make_engine, make_link
-from garrison.node.group_faults_collect import GroupFaults
+from garrison.node.group_faults import GroupFaults
 from garrison.node.host_states import make_host_states, make_vulnerabilities, state_sources
 from garrison.node.jobs import make_jobs
 from garrison.node.parts import LazyPart, build_all
 from garrison.node.status import NodeStatus
-from garrison.outputs.serve import OutputSet
+from garrison.outputs.service import OutputSet
 from garrison.pipeline.event_counts_store import EventCounts, KillLoss
-from garrison.pipeline.journal_serve import NodeJournals
 from garrison.pipeline.logtest import LogTestSessions
 from garrison.pipeline.logtest_server import LogTestServer
-from garrison.pipeline.response_serve import ResponseSender, table_of
+from garrison.pipeline.response_sender import ResponseSender, table_of
+from garrison.pipeline.wal_replay import NodeJournals
+from garrison.processes.acceptor.client import AcceptorPool
+from garrison.processes.limits import ProcessPlan, plan_processes
+from garrison.processes.limits_reader import read_limits
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
-from garrison.rehearsal.jobs_serve import NodeJobs
-from garrison.search.cluster_serve import AlertSearch
-from garrison.search.stream_serve import AlertStream
-from garrison.shared.sync import SharedFiles
-from garrison.vulnerabilities.serve import VulnerabilityService
-from garrison.workers.acceptor.client import AcceptorPool
-from garrison.workers.limits import ProcessPlan, plan_processes
-from garrison.workers.limits_load import read_limits
+from garrison.vulnerabilities.service import VulnerabilityService
 
 if TYPE_CHECKING:
-    from garrison.api.backend.serve import ApiPart
+    from garrison.api.backend.service import ApiPart
 
 
 def _make_analysis(node: Node) -> Analysis:

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING
 
 from garrison.cluster.keys.worker_claims import WorkerClaims
 from garrison.cluster.network.own_entry import announced_address
-from garrison.fabric.gateway.server import Gateway
-from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
-from garrison.fabric.lease_store import Lease
-from garrison.fabric.presence_store import Presence
+from garrison.coordination.gateway.server import Gateway
+from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
+from garrison.coordination.lease import Lease
+from garrison.coordination.presence import Presence
+from garrison.filesync.sync import SharedFiles
 from garrison.node.agent_coordinator import AgentCoordinator
 from garrison.node.engine_connection import make_node_info
 from garrison.registry.store import GATHER_S, Registry
-from garrison.shared.sync import SharedFiles
 
 if TYPE_CHECKING:
     from garrison.node.assemble import Node

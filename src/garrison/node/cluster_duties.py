@@ -7,23 +7,23 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from garrison.cluster.admission.plan import AdmissionLimits
-from garrison.cluster.admission.serve import Admission
+from garrison.cluster.admission.service import Admission
 from garrison.cluster.balance.commands import order_move
-from garrison.cluster.balance.load_serve import LoadReport
-from garrison.cluster.balance.serve import Balancer, BalancerDependencies
+from garrison.cluster.balance.load_report import LoadReport
+from garrison.cluster.balance.service import Balancer, BalancerDependencies
 from garrison.cluster.drain.commands import neighbors
-from garrison.cluster.drain.serve import Draining
+from garrison.cluster.drain.service import Draining
 from garrison.cluster.joining.origin_store import choose_engine_data
 from garrison.cluster.joining.plan import Place, count_members
-from garrison.cluster.joining.rename_serve import Renaming
-from garrison.cluster.joining.serve import Joining, JoiningDependencies
-from garrison.cluster.members.serve import Membership, MembershipDependencies, store_nodes
-from garrison.cluster.network.placement_load import placement_of
-from garrison.cluster.network.watch_serve import OwnEntryWatch
-from garrison.cluster.status.agent_watch_serve import AgentWatch
-from garrison.cluster.status.old_agents_serve import OldAgents
-from garrison.fabric.engine.conf import replicas
-from garrison.fabric.peers_client import EnginePeers
+from garrison.cluster.joining.renaming import Renaming
+from garrison.cluster.joining.service import Joining, JoiningDependencies
+from garrison.cluster.members.service import Membership, MembershipDependencies, store_nodes
+from garrison.cluster.network.own_entry_watch import OwnEntryWatch
+from garrison.cluster.network.placement import placement_of
+from garrison.cluster.status.agent_watch import AgentWatch
+from garrison.cluster.status.old_agents import OldAgents
+from garrison.coordination.nats.conf import replicas
+from garrison.coordination.peers_client import EnginePeers
 from garrison.node.agent_services import is_cut_off
 from garrison.node.engine_connection import make_link
 

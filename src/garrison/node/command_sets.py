@@ -20,7 +20,7 @@ from garrison.cluster.keys.rotation_commands import RotationCommands
 from garrison.cluster.leadership_commands import LeadershipCommands
 from garrison.cluster.members.commands import MemberCommands
 from garrison.cluster.network.commands import NetworkCommands
-from garrison.cluster.network.placement_load import Placement
+from garrison.cluster.network.placement import Placement
 from garrison.cluster.node_commands import NodeCommands
 from garrison.cluster.recovery.commands import RecoveryCommands
 from garrison.cluster.settings.commands import ConfigCommands

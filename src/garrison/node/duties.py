@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
-from garrison.ground.clock import Clock
-from garrison.ground.tasks import Stop, keep_running
+from garrison.core.clock import Clock
+from garrison.core.tasks import Stop, keep_running
 
 SHOWN_FOR_S = 600.0
 """The status shows a failure for this time. Halved, a rare fault may be missed; doubled, a warning stays after it has

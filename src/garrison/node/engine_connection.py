@@ -5,17 +5,17 @@ from __future__ import annotations
 import time
 
 from garrison.cluster.keys.cluster_keys import Credentials
-from garrison.cluster.network.placement_load import Placement
+from garrison.cluster.network.placement import Placement
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
-from garrison.fabric.client import EngineLink
-from garrison.fabric.engine.conf import EngineSettings, inbox_of, replicas
-from garrison.fabric.engine.process_serve import Engine, find_binary
-from garrison.fabric.gateway.client import GatewayLink
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground import version
-from garrison.ground.clock import Clock
-from garrison.ground.entropy import Entropy
+from garrison.coordination.client import EngineLink
+from garrison.coordination.gateway.client import GatewayLink
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.coordination.nats.conf import EngineSettings, inbox_of, replicas
+from garrison.coordination.nats.server import Engine, find_binary
+from garrison.core import version
+from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
 
 
 def make_engine(

@@ -11,10 +11,10 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from garrison.config.home import Home
-from garrison.ground import version
-from garrison.ground.errors import PeerError, StoreError
-from garrison.ground.files import write_atomic
-from garrison.ground.questions import decode, encode
+from garrison.core import version
+from garrison.core.errors import PeerError, StoreError
+from garrison.core.files import write_atomic
+from garrison.core.rpc import decode, encode
 
 log = logging.getLogger(__name__)
 

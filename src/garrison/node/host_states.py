@@ -6,17 +6,17 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from garrison.cluster.control.delivery_client import Delivery
-from garrison.ground.questions import Document
-from garrison.hosts.replication.serve import HostDependencies, HostStates
+from garrison.core.rpc import Document
+from garrison.hosts.replication.service import HostDependencies, HostStates
 from garrison.hosts.schema import agent_number
-from garrison.hosts.writing.batch import QUEUES
+from garrison.hosts.store.batch import QUEUES
 from garrison.outputs.states.ports import StateSources
 from garrison.pipeline.event_batch import Event
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
 from garrison.vulnerabilities.exports import state_document
 from garrison.vulnerabilities.folder_store import VulnerabilityFolder
-from garrison.vulnerabilities.questions import FindingFilter, ListFindings
-from garrison.vulnerabilities.serve import VulnerabilityService
+from garrison.vulnerabilities.rpc import FindingFilter, ListFindings
+from garrison.vulnerabilities.service import VulnerabilityService
 from garrison.wire.event_line import agent_in
 from garrison.wire.response_order import REFUSAL_LOCATION
 

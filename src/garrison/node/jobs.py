@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from garrison.node.config_load import read_ruleset
-from garrison.rehearsal.cluster_serve import ClusterJobs
-from garrison.rehearsal.jobs_serve import NodeJobs
-from garrison.rehearsal.orders import JobOrder, ProcessOrder
+from garrison.history.rehearsal.cluster_jobs import ClusterJobs
+from garrison.history.rehearsal.node_jobs import NodeJobs
+from garrison.history.rehearsal.orders import JobOrder, ProcessOrder
+from garrison.node.config_reload import read_ruleset
 
 if TYPE_CHECKING:
     from garrison.node.assemble import Node

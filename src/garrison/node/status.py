@@ -4,22 +4,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from garrison.channel.ports import IntakeReport, joined_reports
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.balance.rate import Rate
 from garrison.cluster.network.own_entry import closed_ipv6_ports
-from garrison.cluster.questions.nodes import OwnStatus, PartStatus, ProcessStatus
+from garrison.cluster.rpc.nodes import OwnStatus, PartStatus, ProcessStatus
 from garrison.cluster.status.commands import disk_space, engine_state
 from garrison.cluster.status.history import History, HistoryReading
 from garrison.cluster.status.losses import RecentLosses
 from garrison.cluster.status.report import NodeReport
-from garrison.ground import version
-from garrison.ground.garbage import ConnectionWaves, freeze
-from garrison.ground.log import lost_log_lines
+from garrison.core import version
+from garrison.core.garbage import ConnectionWaves, freeze
+from garrison.core.log import lost_log_lines
+from garrison.history.search.cluster_client import deletions_of, down_text
+from garrison.history.search.rpc_server import SearchedNodes
+from garrison.ingest.ports import IntakeReport, joined_reports
 from garrison.pipeline.event_counts_store import REPORTED, KillLoss
 from garrison.registry.statuses.model import by_state
-from garrison.search.cluster_client import deletions_of, down_text
-from garrison.search.cluster_serve import SearchedNodes
 
 if TYPE_CHECKING:
     from garrison.node.assemble import Node

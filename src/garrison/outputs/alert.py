@@ -12,13 +12,13 @@ import orjson
 from garrison.alerts.json_text import encode_json
 from garrison.analysis.patterns.osmatch import compile_match
 from garrison.config.outputs.model import OutputFilter
+from garrison.history.search.hints import field_hint
+from garrison.history.search.lines import alert_of
+from garrison.history.search.match import agent_of, level_of, record_test
+from garrison.history.search.values import texts_of
 from garrison.query.checks import parse_record_query
 from garrison.query.former import former_condition, has_new_meaning, is_evaluable
 from garrison.query.syntax import Condition, QueryError, clauses
-from garrison.search.hints import field_hint
-from garrison.search.lines import alert_of
-from garrison.search.match import agent_of, level_of, record_test
-from garrison.search.values import texts_of
 
 _COMPLIANCE = ("pci_dss", "cis", "gdpr", "gpg13", "hipaa", "nist_800_53", "tsc")
 TEST_OFFSET = -1

@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from garrison.cluster.commands import CommandDependencies
-from garrison.fabric.dispatcher import handler
-from garrison.ground.errors import Refused
-from garrison.ground.log import printable
-from garrison.ground.questions import Acknowledged
-from garrison.outputs.questions import (
+from garrison.coordination.dispatcher import handler
+from garrison.core.errors import Refused
+from garrison.core.log import printable
+from garrison.core.rpc import Acknowledged
+from garrison.outputs.rpc import (
     QueuedLetters,
     ResendDeadLetters,
     ResendOwnDeadLetters,
     SendOwnTestAlert,
     SendTestAlert,
 )
-from garrison.outputs.serve import OutputSet
+from garrison.outputs.service import OutputSet
 
 
 class OutputCommands:

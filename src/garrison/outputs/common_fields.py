@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
+from garrison.history.search.values import texts_of
 from garrison.outputs.alert import OutgoingAlert
-from garrison.search.values import texts_of
 
 _WINDOWS = "data.win.eventdata."
 _ARGUMENT = re.compile(r'a\d+="(.*?)"(?= a\d+="|\Z)', re.DOTALL)

@@ -11,8 +11,8 @@ from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
 
 from garrison.config.settings import MASK
-from garrison.ground.errors import GarrisonError
-from garrison.ground.log import printable
+from garrison.core.errors import GarrisonError
+from garrison.core.log import printable
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.destination import (
     BatchReceipt,

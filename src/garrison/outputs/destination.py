@@ -1,6 +1,6 @@
 """The interface of a destination: start, take a batch, say what was accepted, close.
 
-`delivery_serve` does everything else: cursor, filter, batches, time limit, retries, dead letters and status.
+`delivery` does everything else: cursor, filter, batches, time limit, retries, dead letters and status.
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ from pathlib import Path
 
 from garrison.config.home import Home
 from garrison.config.outputs.model import OutputConfig
-from garrison.ground.clock import Clock
-from garrison.ground.errors import GarrisonError
+from garrison.core.clock import Clock
+from garrison.core.errors import GarrisonError
 from garrison.outputs.alert import OutgoingAlert
 
 

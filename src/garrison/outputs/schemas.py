@@ -16,7 +16,8 @@ import orjson
 
 from garrison.config.sections.checks import is_address
 from garrison.config.sections.reading import whole
-from garrison.ground import version
+from garrison.core import version
+from garrison.history.search.values import texts_of
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.common_fields import (
     AlertProcess,
@@ -26,7 +27,6 @@ from garrison.outputs.common_fields import (
     parent_of,
     process_of,
 )
-from garrison.search.values import texts_of
 
 _ECS_TEXTS = {
     "message": "rule.description",

@@ -19,12 +19,12 @@ from typing import Any
 import msgspec
 
 from garrison.alerts.store import FOLDER_MODE, SystemDisk
-from garrison.ground.errors import StoreError
-from garrison.ground.files import make_folder, write_atomic
+from garrison.core.errors import StoreError
+from garrison.core.files import make_folder, write_atomic
+from garrison.outputs.alert_reader import FollowedFiles
 from garrison.outputs.backlog import MAX_BATCH_BYTES
 from garrison.outputs.cursor import OutputCursor
 from garrison.outputs.destination import OutputContext
-from garrison.outputs.follow_load import FollowedFiles
 
 log = logging.getLogger(__name__)
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from garrison.ground.clock import Clock
-from garrison.ground.tasks import Stop, TaskSet, pause
+from garrison.core.clock import Clock
+from garrison.core.tasks import Stop, TaskSet, pause
+from garrison.history.search.live import BATCH_EVERY_S, AlertBatch, BatchCollector
 from garrison.pipeline.events import EventPipeline
-from garrison.search.live import BATCH_EVERY_S, AlertBatch, BatchCollector
 
 
 class AlertTap:

@@ -11,8 +11,8 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from garrison.channel.ports import AgentEvent
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
+from garrison.ingest.ports import AgentEvent
 from garrison.wire.event_line import internal_location
 
 _encode = msgspec.msgpack.Encoder().encode

@@ -16,7 +16,7 @@ from garrison.alerts.sink import AlertSink
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.modules.assessment_results import DumpRequest
 from garrison.analysis.run import Analyzer, decoding_order
-from garrison.channel.ports import AgentEvent
+from garrison.ingest.ports import AgentEvent
 from garrison.pipeline.event_batch import Event, decode_events, event_of
 from garrison.pipeline.progress import WrittenEvents
 from garrison.pipeline.recent_store import RecentEventIds

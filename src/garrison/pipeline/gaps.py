@@ -12,7 +12,7 @@ from garrison.analysis.patterns.osmatch import compile_match
 from garrison.analysis.program import Program
 from garrison.config.model import ResponseConfig
 from garrison.config.outputs.model import OutputConfig
-from garrison.ground.log import printable
+from garrison.core.log import printable
 
 CUT_SHOWN_FOR_S = 3_600.0
 """A cut is a problem in the status for this long. `garrison_forgotten_total` keeps counting."""

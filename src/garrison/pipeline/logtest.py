@@ -25,7 +25,7 @@ from garrison.analysis.explain import explain_lines, explain_values
 from garrison.analysis.program import Program
 from garrison.analysis.trace import TracingAnalyzer, debug_lines
 from garrison.config.model import RuleTestConfig
-from garrison.ground.errors import Fault
+from garrison.core.errors import Fault
 
 MAX_REQUEST_BYTES = 65_535
 """The protocol of the log test fixes this size."""

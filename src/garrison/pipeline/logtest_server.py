@@ -19,11 +19,11 @@ from garrison.alerts.json_text import encode_json
 from garrison.analysis.compile import compile_program
 from garrison.analysis.program import Program
 from garrison.analysis.source import Source
-from garrison.ground.clock import Clock
-from garrison.ground.entropy import Entropy
-from garrison.ground.errors import ConfigError, RuleError
-from garrison.ground.tasks import Stop, every
-from garrison.ground.unix_path import short_socket_path
+from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
+from garrison.core.errors import ConfigError, RuleError
+from garrison.core.tasks import Stop, every
+from garrison.core.unix_path import short_socket_path
 from garrison.pipeline import logtest
 from garrison.pipeline.logtest import BadRequest, LogTestSessions, Process, Remove
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 import logging
 from pathlib import Path
 
-from garrison.ground.errors import StoreError
-from garrison.ground.files import write_atomic
+from garrison.core.errors import StoreError
+from garrison.core.files import write_atomic
 
 MAX_RECENT_IDS = 50_000
 """Ids in each of two generations, about 10 MB in all. Half lets more repeats into the alert files of a busy node; twice

@@ -13,8 +13,8 @@ from collections.abc import Callable
 from garrison.alerts.response import ResponseOrder, ResponseRefused, Responses
 from garrison.analysis.event import Verdict
 from garrison.config.model import ManagerConfig
-from garrison.ground.clock import Clock
-from garrison.ground.limits.rate import RateLimit
+from garrison.core.clock import Clock
+from garrison.core.limits.rate import RateLimit
 
 AGENT_BURST, AGENT_PER_S = 200, 20.0
 """Halving it drops responses to a real attack on one host; doubling it lets forged logs order twice as many."""

@@ -14,16 +14,16 @@ from typing import Any
 import orjson
 
 from garrison.analysis.compile import compile_program, compile_usable
-from garrison.analysis.load import load_ruleset
 from garrison.analysis.parsed_files import PARSED
 from garrison.analysis.program import Program
+from garrison.analysis.ruleset_reader import load_ruleset
 from garrison.analysis.source import Source, SourceFile, Thresholds
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
-from garrison.ground.errors import Fault, RuleError, StoreError
-from garrison.ground.files import write_atomic
-from garrison.ground.garbage import no_collection
-from garrison.ground.log import ProgramAdapter
+from garrison.core.errors import Fault, RuleError, StoreError
+from garrison.core.files import write_atomic
+from garrison.core.garbage import no_collection
+from garrison.core.log import ProgramAdapter
 
 log = ProgramAdapter(__name__, "wazuh-analysisd")
 

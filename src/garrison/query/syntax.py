@@ -19,7 +19,7 @@ from typing import Annotated, Literal, cast
 
 from msgspec import Meta, Struct
 
-from garrison.ground.errors import GarrisonError
+from garrison.core.errors import GarrisonError
 from garrison.query.networks import is_network
 
 MAX_CHARS = 4096

@@ -7,9 +7,9 @@ from collections.abc import Callable
 from dataclasses import replace
 from operator import attrgetter
 
-from garrison.fabric.link import BucketEntry
-from garrison.ground.errors import PeerError
-from garrison.ground.log import printable
+from garrison.coordination.link import BucketEntry
+from garrison.core.errors import PeerError
+from garrison.core.log import printable
 from garrison.registry import keys_view, model
 from garrison.registry.model import Agent
 from garrison.wire.address import is_single

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 from garrison.config.model import ForceConfig
-from garrison.ground.clock import Clock
-from garrison.ground.entropy import Entropy
-from garrison.ground.errors import Conflict, Refused
+from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
+from garrison.core.errors import Conflict, Refused
 from garrison.registry import model
 from garrison.registry.agent_table import AgentTable
 from garrison.registry.ids import IdAllocator

@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from garrison.ground.clock import Clock
-from garrison.ground.errors import EngineAway, Fault, Refused
+from garrison.core.clock import Clock
+from garrison.core.errors import EngineAway, Fault, Refused
 from garrison.registry.enrollment_store import add_agent
 from garrison.registry.importing import DEFAULT_GROUPS, ImportPlan
 from garrison.registry.model import Agent

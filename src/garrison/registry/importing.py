@@ -10,8 +10,8 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from garrison.ground.errors import Fault, PeerError
-from garrison.ground.log import printable
+from garrison.core.errors import Fault, PeerError
+from garrison.core.log import printable
 from garrison.registry.model import Agent
 from garrison.wire.address import is_single, parse_registered
 from garrison.wire.client_keys import KeyEntry, decode_key_line, key_lines

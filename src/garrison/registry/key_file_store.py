@@ -10,8 +10,8 @@ import logging
 from datetime import datetime
 from pathlib import Path
 
-from garrison.ground.errors import StoreError
-from garrison.ground.files import write_atomic
+from garrison.core.errors import StoreError
+from garrison.core.files import write_atomic
 from garrison.wire.client_keys import decode_key_file
 
 log = logging.getLogger(__name__)

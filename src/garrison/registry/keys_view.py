@@ -11,8 +11,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from time import localtime, strftime
 
-from garrison.fabric.table_id import TableId, decode_table_id, encode_table_id
-from garrison.ground.errors import PeerError
+from garrison.coordination.table_id import TableId, decode_table_id, encode_table_id
+from garrison.core.errors import PeerError
 from garrison.registry.model import Agent, decode_agent, encode_agent
 from garrison.wire.client_keys import encode_key_file
 

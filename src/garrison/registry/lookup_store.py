@@ -6,9 +6,9 @@ from collections import OrderedDict
 from collections.abc import Awaitable, Callable
 from functools import partial
 
-from garrison.ground.clock import Clock
-from garrison.ground.errors import EngineAway, FabricError, PeerError
-from garrison.ground.limits.rate import RateLimit
+from garrison.core.clock import Clock
+from garrison.core.errors import EngineAway, FabricError, PeerError
+from garrison.core.limits.rate import RateLimit
 from garrison.registry import model
 from garrison.registry.agent_table import AgentTable
 from garrison.registry.model import Agent

@@ -21,8 +21,8 @@ from typing import Any
 import msgspec
 import orjson
 
-from garrison.fabric.link import UNWATCHED
-from garrison.ground.errors import PeerError
+from garrison.coordination.link import UNWATCHED
+from garrison.core.errors import PeerError
 from garrison.wire.address import is_single
 from garrison.wire.client_keys import KeyEntry
 

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from garrison.fabric.batch_sink import WriteBatcher
-from garrison.fabric.link import Bucket, BucketEntry, BucketWrite
-from garrison.ground.clock import Clock
-from garrison.ground.errors import Conflict, Refused
+from garrison.coordination.link import Bucket, BucketEntry, BucketWrite
+from garrison.coordination.write_batcher import WriteBatcher
+from garrison.core.clock import Clock
+from garrison.core.errors import Conflict, Refused
 from garrison.registry import model
 from garrison.registry.agent_table import AgentTable
 from garrison.registry.model import Agent, NameClaim

@@ -6,9 +6,9 @@ import asyncio
 import logging
 from collections.abc import Sequence
 
-from garrison.fabric.link import MAX_TOGETHER, Bucket, BucketWrite
-from garrison.fabric.table_id import TableCopy, stored_table_id
-from garrison.ground.errors import Conflict, EngineAway, PeerError
+from garrison.coordination.link import MAX_TOGETHER, Bucket, BucketWrite
+from garrison.coordination.table_id import TableCopy, stored_table_id
+from garrison.core.errors import Conflict, EngineAway, PeerError
 from garrison.registry import model
 from garrison.registry.model import Agent, NameClaim
 from garrison.registry.recovery import RecoveryPlan, plan_recovery, plan_update

@@ -23,11 +23,11 @@ from dataclasses import replace
 from pathlib import Path
 
 from garrison.config.home import Home
-from garrison.fabric.link import ClusterLink
-from garrison.ground.clock import Clock
-from garrison.ground.entropy import Entropy
-from garrison.ground.errors import EngineLost, FabricError
-from garrison.ground.tasks import Stop, TaskSet, keep_running
+from garrison.coordination.link import ClusterLink
+from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
+from garrison.core.errors import EngineLost, FabricError
+from garrison.core.tasks import Stop, TaskSet, keep_running
 from garrison.registry.agent_table import AgentTable
 from garrison.registry.enrollment_store import EnrollmentStore, EnrollOrder, StatusLookup
 from garrison.registry.import_store import ImportStore

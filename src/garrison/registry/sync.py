@@ -1,6 +1,6 @@
 """Keeps a node's table of agents equal to the engine's, and protects it from an engine that lost its data.
 
-The engine's table has an id (see `fabric.table_id`). If the id shows another history, the node keeps its own agents and
+The engine's table has an id (see `coordination.table_id`). If the id shows another history, the node keeps its own agents and
 raises an alarm until the cluster is recovered.
 """
 
@@ -11,12 +11,12 @@ import logging
 from collections.abc import Callable
 from heapq import nlargest
 
-from garrison.fabric.link import Bucket, BucketEntry, CaughtUp, ClusterLink, Removed
-from garrison.fabric.table_id import TableCopy, TableId, decode_table_id, is_mass_removal, read_table_id
-from garrison.ground.clock import Clock
-from garrison.ground.entropy import Entropy
-from garrison.ground.errors import EngineLost, PeerError
-from garrison.ground.tasks import Stop, follow, pause
+from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink, Removed
+from garrison.coordination.table_id import TableCopy, TableId, decode_table_id, is_mass_removal, read_table_id
+from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
+from garrison.core.errors import EngineLost, PeerError
+from garrison.core.tasks import Stop, follow, pause
 from garrison.registry import model
 from garrison.registry.agent_table import AgentTable
 from garrison.registry.keys_view import RegistryView

@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Any
 
 from garrison.config.home import Home
-from garrison.ground.errors import StoreError
-from garrison.ground.files import write_atomic
+from garrison.core.errors import StoreError
+from garrison.core.files import write_atomic
 from garrison.registry.importing import Groups
 from garrison.wire.names import MAX_GROUPS, EnrollRefusal, check_groups
 

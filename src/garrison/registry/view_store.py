@@ -9,10 +9,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 from garrison.config.home import Home
-from garrison.ground.clock import Clock
-from garrison.ground.errors import StoreError
-from garrison.ground.files import make_folder, write_atomic
-from garrison.ground.tasks import Stop, pause
+from garrison.core.clock import Clock
+from garrison.core.errors import StoreError
+from garrison.core.files import make_folder, write_atomic
+from garrison.core.tasks import Stop, pause
 from garrison.registry import keys_view
 from garrison.registry.key_file_store import KeyFileStore
 from garrison.registry.keys_view import RegistryView

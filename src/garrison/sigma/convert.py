@@ -23,7 +23,7 @@ from garrison.analysis.sigma.conditions import MAX_DEPTH, TOO_DEEP, compile_form
 from garrison.analysis.sigma.model import ConvertedRule, CorrelationLogic, DetectionLogic
 from garrison.analysis.sigma.sources import DECODER_SOURCE, SOURCES, fields_of
 from garrison.analysis.source import SourceFile
-from garrison.ground.log import printable
+from garrison.core.log import printable
 from garrison.sigma.correlation import correlation_of
 from garrison.sigma.formula import NotExpressible, formula_of, missing_fields
 

@@ -12,7 +12,7 @@ import re
 from collections.abc import Mapping
 
 from garrison.analysis.sigma.model import LAST_ID
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 
 FIRST_ID = 300_000
 _IDENTITY = re.compile(r"[0-9a-f-]{36}")

@@ -8,10 +8,10 @@ from collections.abc import Sequence
 import msgspec
 from msgspec.structs import replace
 
-from garrison.fabric.dispatcher import handler
-from garrison.ground.errors import Refused, StoreError
-from garrison.ground.questions import Acknowledged, encode
-from garrison.shared.manifest import MAX_FILE_BYTES
+from garrison.coordination.dispatcher import handler
+from garrison.core.errors import Refused, StoreError
+from garrison.core.rpc import Acknowledged, encode
+from garrison.filesync.manifest import MAX_FILE_BYTES
 from garrison.vulnerabilities.decisions import (
     MAX_DECISIONS,
     DecisionFile,
@@ -24,7 +24,7 @@ from garrison.vulnerabilities.feed_policy import check_successor
 from garrison.vulnerabilities.findings.messages import FeedCheckRequest
 from garrison.vulnerabilities.folder_store import DECISIONS, FEED, part_path
 from garrison.vulnerabilities.process_client import FindingClient
-from garrison.vulnerabilities.questions import (
+from garrison.vulnerabilities.rpc import (
     PART_BYTES,
     ChangeDecisions,
     DecisionChange,

@@ -15,8 +15,8 @@ from urllib.parse import quote, unquote
 from msgspec import Meta, Struct, field
 from msgspec.structs import replace
 
-from garrison.ground.errors import PeerError, Refused
-from garrison.ground.questions import Document, Name, convert, encode, plain, text_limit
+from garrison.core.errors import PeerError, Refused
+from garrison.core.rpc import Document, Name, convert, encode, plain, text_limit
 from garrison.vulnerabilities.feeds.model import CVE
 from garrison.vulnerabilities.verdicts.package_scope import PackageScope, distro_of, scope_of
 

@@ -7,15 +7,15 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from garrison.config.model import FeedsConfig
-from garrison.fabric.dispatcher import Dispatcher
-from garrison.fabric.link import ClusterLink
-from garrison.ground.clock import Clock
-from garrison.ground.entropy import Entropy
-from garrison.ground.errors import Refused
-from garrison.ground.questions import Question
+from garrison.coordination.dispatcher import Dispatcher
+from garrison.coordination.link import ClusterLink
+from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
+from garrison.core.errors import Refused
+from garrison.core.rpc import Question
+from garrison.filesync.sync import SharedFiles
 from garrison.registry.model import Agent
 from garrison.registry.store import Registry
-from garrison.shared.sync import SharedFiles
 from garrison.vulnerabilities.folder_store import VulnerabilityFolder
 
 

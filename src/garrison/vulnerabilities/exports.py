@@ -9,8 +9,8 @@ from datetime import datetime
 from typing import Literal
 from urllib.parse import quote
 
-from garrison.ground.questions import Document, encode, plain
-from garrison.ground.spreadsheet import guard_cell
+from garrison.core.rpc import Document, encode, plain
+from garrison.core.spreadsheet import guard_cell
 from garrison.vulnerabilities.reports import HostExposure, HostFinding
 
 MAX_BINARIES = 20

@@ -5,8 +5,8 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 
 from garrison.vulnerabilities.feeds.model import FeedError, FeedSummary, check_signer
-from garrison.vulnerabilities.questions import PublishedFeed, PublishFeed
 from garrison.vulnerabilities.reports import FeedSourceStatus
+from garrison.vulnerabilities.rpc import PublishedFeed, PublishFeed
 
 _MONTH = timedelta(days=35)
 """Microsoft publishes on the second Tuesday of a month."""

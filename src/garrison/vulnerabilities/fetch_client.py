@@ -10,7 +10,7 @@ import httpx
 from garrison.config.settings import without_secrets
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
 from garrison.vulnerabilities.feeds.model import FeedError
-from garrison.vulnerabilities.questions import PIECE_BYTES, ImportFeed
+from garrison.vulnerabilities.rpc import PIECE_BYTES, ImportFeed
 
 SILENCE_S, DOWNLOAD_WITHIN_S = 60.0, 3600.0
 """Halved, a slow proxy or line fails. Doubled, the status reports a stalled server later."""

@@ -12,14 +12,14 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any, TypeVar
 
-from garrison.ground.errors import PeerError, StoreError
-from garrison.ground.files import make_folder
-from garrison.ground.questions import decode
+from garrison.core.errors import PeerError, StoreError
+from garrison.core.files import make_folder
+from garrison.core.rpc import decode
+from garrison.filesync import manifest
 from garrison.hosts.schema import moment_of
-from garrison.shared import manifest
 from garrison.vulnerabilities.decisions import DECISIONS_FORMAT, DecisionFile, FindingDecision
 from garrison.vulnerabilities.feeds.model import FeedError
-from garrison.vulnerabilities.questions import MAX_FEED_BYTES, PublishedFeed
+from garrison.vulnerabilities.rpc import MAX_FEED_BYTES, PublishedFeed
 
 SHARED = "etc/vulnerabilities"
 FEED, DECISIONS = manifest.FEED, f"{SHARED}/decisions.json"

@@ -6,14 +6,14 @@ import asyncio
 
 import msgspec
 
-from garrison.ground.errors import FabricError, Refused
-from garrison.ground.questions import T, encode
-from garrison.ground.request_process import RequestProcess
+from garrison.core.errors import FabricError, Refused
+from garrison.core.request_process import RequestProcess
+from garrison.core.rpc import T, encode
 from garrison.hosts.schema import agent_number
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
 from garrison.vulnerabilities.feeds.model import FeedError
 from garrison.vulnerabilities.findings.messages import FindingContext, FindingReply, FindingRequest
-from garrison.vulnerabilities.questions import PublishedFeed
+from garrison.vulnerabilities.rpc import PublishedFeed
 
 MAX_REQUEST_S = 600.0
 """Halved, the first answer about 100,000 hosts may never come. Doubled, a process that hangs is replaced later."""
@@ -25,9 +25,7 @@ class FindingClient:
     def __init__(self, deps: VulnerabilityDependencies) -> None:
         self._deps = deps
         self._assembling = asyncio.Lock()
-        self.process = RequestProcess(
-            "garrison.vulnerabilities.findings.process_serve", str(deps.folder.root)
-        )
+        self.process = RequestProcess("garrison.vulnerabilities.findings.process", str(deps.folder.root))
         self.feed: PublishedFeed | None = None
 
     async def refresh(self) -> PublishedFeed | None:

@@ -18,10 +18,10 @@ from uvicorn.config import Config
 from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
 
-from garrison.ground.clock import Clock
-from garrison.ground.limits.connections import ConnectionLimit
-from garrison.ground.listener import PortListener
-from garrison.ground.tasks import Stop, TaskSet, pause
+from garrison.core.clock import Clock
+from garrison.core.limits.connections import ConnectionLimit
+from garrison.core.listener import PortListener
+from garrison.core.tasks import Stop, TaskSet, pause
 
 log = logging.getLogger(__name__)
 

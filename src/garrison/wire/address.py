@@ -9,7 +9,7 @@ from __future__ import annotations
 import ipaddress
 from functools import lru_cache
 
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 
 ANY = "any"
 

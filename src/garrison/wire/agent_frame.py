@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 
 MAX_ENVELOPE_BYTES: Final = 65536
 """Limit of the protocol. Half of it refuses valid messages; peers refuse longer ones."""

@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives.ciphers import Cipher
 from cryptography.hazmat.primitives.ciphers.algorithms import AES
 from cryptography.hazmat.primitives.ciphers.modes import CBC
 
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 from garrison.wire import receipts
 from garrison.wire.client_keys import KeyEntry
 from garrison.wire.counters import Counters

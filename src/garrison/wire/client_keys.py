@@ -14,7 +14,7 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
-from garrison.ground.errors import Fault
+from garrison.core.errors import Fault
 
 MAX_LINE_BYTES = 2047
 """Limit of stock agents and managers. Half of it refuses valid entries; they cannot read longer ones."""

@@ -12,7 +12,7 @@ from __future__ import annotations
 import hmac
 from dataclasses import dataclass, field
 
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 from garrison.wire.address import parse_registered
 from garrison.wire.client_keys import KeyEntry
 from garrison.wire.names import EnrollRefusal, check_groups, compare_versions, is_valid_name

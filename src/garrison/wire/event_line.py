@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 
 LOG = "1"
 MAX_LOCATION_BYTES = 8192

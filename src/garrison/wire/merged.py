@@ -12,7 +12,7 @@ import hashlib
 import re
 from collections.abc import Iterable, Mapping, Sequence
 
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 from garrison.wire.control import PREFIX
 
 CHUNK_BYTES = 900

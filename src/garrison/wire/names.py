@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 
 _NAME = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9._-]{1,127}")
 _NOT_IN_NAME = re.compile(r"[^A-Za-z0-9._-]")

@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 from garrison.wire.agent_message import PING, PONG
 
 NONCE_BYTES = 12

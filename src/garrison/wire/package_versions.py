@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
-from garrison.ground.errors import GarrisonError
+from garrison.core.errors import GarrisonError
 
 MAX_VERSION_CHARACTERS = 255
 """Halved, versions with two commit hashes are refused. Doubled, the length of a number needs a second byte."""

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from proxyprotocol import ProxyProtocolChecksumError, ProxyProtocolIncompleteError, ProxyProtocolSyntaxError
 from proxyprotocol.detect import ProxyProtocolDetect
 
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 from garrison.wire.address import normalize_source
 
 PROXY_BEGINS = (b"P", b"\r")

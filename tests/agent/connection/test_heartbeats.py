@@ -8,16 +8,16 @@ from pathlib import Path
 import pytest
 
 from garrison.agent.connection import client, watchdog
-from garrison.channel.intake_server import HEARTBEAT_EVERY_S
 from garrison.config.model import InternalOptions, ServerConfig
-from garrison.ground.clock import SystemClock
+from garrison.core.clock import SystemClock
+from garrison.ingest.intake import HEARTBEAT_EVERY_S
 from garrison.wire import control
 from garrison.wire.agent_frame import encode_frame
 from garrison.wire.agent_message import PING, PONG
 from garrison.wire.receipts import NODE_STOPS, Agreement
 from tests.agent.test_against_manager import agent_running, append, lay_out, texts
-from tests.channel.lab import DB, WEB, Node, running, scene
-from tests.channel.test_journal_store import journal_in
+from tests.ingest.lab import DB, WEB, Node, running, scene
+from tests.ingest.test_wal import journal_in
 from tests.support.peers.stock_agent import StockAgent
 from tests.support.wait import until
 

@@ -14,7 +14,7 @@ from garrison.agent.bundle import unpack
 from garrison.agent.connection.session import AgentSession, SessionPhase
 from garrison.agent.connection.session_settings import AgentFacts, SessionSettings
 from garrison.config.model import ServerConfig
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 from garrison.wire import control
 from garrison.wire.client_keys import KeyEntry
 from tests.support.reference import ROOT

@@ -11,7 +11,7 @@ from garrison.agent.connection import spool_store
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.connection.spool_store import AgentSpool, SourceProgress
 from garrison.agent.sources.tail import position
-from garrison.ground.entropy import SystemEntropy
+from garrison.core.entropy import SystemEntropy
 
 
 class Spooled:

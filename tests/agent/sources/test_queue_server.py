@@ -11,7 +11,7 @@ import pytest
 
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.sources.queue_server import LocalQueue
-from garrison.ground.errors import StoreError
+from garrison.core.errors import StoreError
 from tests.support.wait import until
 
 

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from garrison.agent.states.serve import ScanModules
+from garrison.agent.states.service import ScanModules
 from garrison.config import agent_conf
 from garrison.config.model import AgentConfig
 from garrison.config.parse import parse_agent

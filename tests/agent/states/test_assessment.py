@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from garrison.agent.assessment.collect import PolicyAssessor
+from garrison.agent.assessment.assessor import PolicyAssessor
 from garrison.agent.assessment.policy import InvalidPolicyFile, decode_policy
 from garrison.agent.assessment.rules import UndecidedRule, has_line, parse_rule
-from garrison.agent.assessment.serve import SHIPPED_POLICIES
+from garrison.agent.assessment.scanner import SHIPPED_POLICIES
 from tests.agent.states.lab import body, scanning, write
 from tests.agent.states.test_table import recorded
 from tests.support.played import played

@@ -10,14 +10,14 @@ from pathlib import Path
 
 import pytest
 
-from garrison.agent.integrity import audit_collect, files_load, serve
+from garrison.agent.integrity import audit_follower, scanner, watched_paths
 from garrison.agent.integrity.audit import ChangeAuthors
 from garrison.agent.integrity.changes import file_row, normal_diff
 from garrison.config.sections.scans import DirectoryConfig, SyscheckConfig
 from garrison.wire import control
 from tests.agent.states.lab import ScanLab, body, configured, scanning, write
 from tests.agent.states.test_table import recorded
-from tests.agent.test_serve import ENTRY, Home
+from tests.agent.test_service import ENTRY, Home
 from tests.support.peers.scripted_manager import manager
 from tests.support.played import played
 from tests.support.wait import until
@@ -84,7 +84,7 @@ async def test_realtime_follows_new_moved_and_replaced_folders(tmp_path: Path) -
 
 @played
 async def test_too_many_notifications_start_a_scan(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(serve, "MAX_MARKED", 2)
+    monkeypatch.setattr(scanner, "MAX_MARKED", 2)
     async with scanning(tmp_path, syscheck(tmp_path, 'realtime="yes"')) as lab:
         await lab.take("scan_end")
         for name in "abcdef":
@@ -173,7 +173,7 @@ async def test_whodata_adds_its_rule_and_names_the_author(
 ) -> None:
     write(tmp_path / "bin/auditctl", f'#!/bin/sh\necho "$@" >> {tmp_path}/calls\n').chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
-    monkeypatch.setattr(audit_collect, "AUDIT_LOG", log := write(tmp_path / "audit.log", ""))
+    monkeypatch.setattr(audit_follower, "AUDIT_LOG", log := write(tmp_path / "audit.log", ""))
     file = write(tmp_path / "w/a b", "1")
     async with scanning(tmp_path, syscheck(file.parent, 'whodata="yes"')) as lab:
         await lab.take("scan_end")
@@ -216,11 +216,11 @@ def test_the_records_of_a_real_auditd_name_the_author() -> None:
 
 
 def test_wildcards_end_in_a_loop_of_links(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(files_load, "MAX_EXPANDED", 100)
+    monkeypatch.setattr(watched_paths, "MAX_EXPANDED", 100)
     for name in ("[a]", ".b"):
         (tmp_path / name).symlink_to(tmp_path)
     broad, narrow = (DirectoryConfig(path=f"{tmp_path}{'/*' * depth}") for depth in (10, 2))
-    paths = files_load.WatchedPaths(SyscheckConfig(directories=(broad, narrow)), lambda folder: None)
+    paths = watched_paths.WatchedPaths(SyscheckConfig(directories=(broad, narrow)), lambda folder: None)
     assert paths.too_broad == [broad.path] and list(paths.roots.values()).count(narrow) == 4
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from garrison.agent.inventory import accounts_load, network_load, software_load, system_load
+from garrison.agent.inventory import accounts, network, software, system
 from garrison.agent.inventory.packages import apk_packages, dpkg_packages
 from garrison.agent.inventory.tables import keyed_rows
 from garrison.config.sections.scans import INVENTORY_PARTS
@@ -107,7 +107,7 @@ def test_python_and_npm_packages(tmp_path: Path) -> None:
     )
     write(tmp_path / "usr/lib/python3/dist-packages/d.egg-info", "Name: of-dpkg\nVersion: 1")
     write(tmp_path / "usr/local/lib/node_modules/@s/b/package.json", '{"name":"@s/b","version":"2"}')
-    assert [(row["format"], row["name"]) for row in software_load.read_packages(tmp_path, pytest.fail)] == [
+    assert [(row["format"], row["name"]) for row in software.read_packages(tmp_path, pytest.fail)] == [
         ("npm", "@s/b"),
         ("pypi", "a"),
     ]
@@ -121,12 +121,12 @@ def test_a_process_with_an_odd_name_and_its_port(tmp_path: Path) -> None:
         subprocess.Popen([program, "-c", "echo; read x"], stdin=-1, stdout=-1) as child,
     ):
         child.stdout.readline()
-        row = keyed_rows("processes", system_load.read_processes())[str(child.pid)].attributes
+        row = keyed_rows("processes", system.read_processes())[str(child.pid)].attributes
         assert (row["name"], row["ppid"], row["argvs"]) == ("a) Z \n\\xff", os.getpid(), "-c echo; read x")
         assert abs(row["start_time"] - psutil.Process(child.pid).create_time()) < 3
         (port,) = (
             each
-            for each in network_load.read_ports(has_connections=False)
+            for each in network.read_ports(has_connections=False)
             if each["inode"] == os.fstat(server.fileno()).st_ino
         )
         assert (port["local_ip"], port["local_port"], port["state"], port["pid"]) == (
@@ -140,7 +140,7 @@ def test_users_carry_no_hash(tmp_path: Path) -> None:
     write(tmp_path / "etc/passwd", "eve:x:4294967294:7:Eve:/home/eve:/bin/sh\n+::::::\nbroken\n")
     write(tmp_path / "etc/group", "own:x:7:\nsudo:x:27:eve\n")
     write(tmp_path / "etc/shadow", "eve:!$y$j9T$SALT$SECRET:20000:0:99999:7:::\n")
-    (row,) = accounts_load.read_users(tmp_path)
+    (row,) = accounts.read_users(tmp_path)
     shown = [
         row[f"user_{name}"]
         for name in "uid_signed groups roles password_status password_hash_algorithm".split()
@@ -164,7 +164,7 @@ def test_broken_files_of_a_user_hide_no_extension(tmp_path: Path) -> None:
         tmp_path / "home/eve/.mozilla/firefox/p/extensions.json",
         json.dumps({"addons": [7, {"defaultLocale": {"name": "Fox"}}]}),
     )
-    assert [row["package_name"] for row in software_load.read_browser_extensions(tmp_path, pytest.fail)] == [
+    assert [row["package_name"] for row in software.read_browser_extensions(tmp_path, pytest.fail)] == [
         "Reader",
         "Fox",
     ]
@@ -206,7 +206,7 @@ UnitFileState=enabled
 
 
 def test_services_leave_out_units_that_are_only_mentioned() -> None:
-    (row,) = system_load.systemd_services(UNITS)
+    (row,) = system.systemd_services(UNITS)
     shown = [row[name] for name in ("service_id", "service_enabled", "process_pid", "process_executable")]
     assert shown == ["auditd", "enabled", 124, "/sbin/auditd"]
 
@@ -214,8 +214,8 @@ def test_services_leave_out_units_that_are_only_mentioned() -> None:
 def test_packages_beyond_the_limit_of_a_user_are_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(software_load, "MAX_USER_PACKAGES", 1)
+    monkeypatch.setattr(software, "MAX_USER_PACKAGES", 1)
     for name in "ab":
         write(tmp_path / f"root/.local/lib/node_modules/{name}/package.json", '{"name": "a", "version": "1"}')
-    assert len(list(software_load.read_packages(tmp_path, (cuts := []).append))) == 1
+    assert len(list(software.read_packages(tmp_path, (cuts := []).append))) == 1
     assert cuts == [f"The inventory has only the first 1 packages of {tmp_path}/root."]

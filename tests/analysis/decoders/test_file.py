@@ -7,7 +7,7 @@ import pytest
 from garrison.analysis.compile import compile_program
 from garrison.analysis.program import Program
 from garrison.analysis.source import Source, SourceFile
-from garrison.ground.errors import RuleError
+from garrison.core.errors import RuleError
 from tests.analysis.decoders.test_decode import decode, fields, kid, names, root
 
 BOTH = root("n", "<prematch>^n</prematch>") + root("p", "<program_name>^p</program_name>")

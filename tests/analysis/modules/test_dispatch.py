@@ -14,9 +14,9 @@ import pytest
 from garrison.alerts.record import Context, alert_object
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.load import load_folder
 from garrison.analysis.modules.dispatch import MAX_KNOWN, KnownTexts
 from garrison.analysis.program import Program
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from tests.support.reference import full_program, reference_path
 

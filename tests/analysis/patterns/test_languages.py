@@ -14,8 +14,8 @@ from garrison.analysis.patterns import work_limit as effort_of_events
 from garrison.analysis.patterns.languages import MatchPattern, Pattern, Pcre2Pattern, RegexPattern
 from garrison.analysis.patterns.linear import search_like_pcre2
 from garrison.analysis.patterns.work_limit import MAX_S, WORK_LIMIT, WorkLimit
-from garrison.ground import osregex
-from garrison.ground.osregex import BadOsRegex, SearchGivenUp
+from garrison.core import osregex
+from garrison.core.osregex import BadOsRegex, SearchGivenUp
 from tests.support.cost import cost_s
 from tests.support.plain import patterns as plain_patterns
 

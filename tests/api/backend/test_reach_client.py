@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 
 from garrison.api.backend.reach_client import reach
-from garrison.ground.questions import plain
+from garrison.core.rpc import plain
 from tests.support.played import played
 
 

@@ -12,8 +12,8 @@ from cryptography.x509.oid import NameOID
 
 from garrison.api.backend.trust_client import enrollment_trust, refusal
 from garrison.config.model import AuthConfig
+from garrison.core.rpc import plain
 from garrison.enrollment.tls_store import ensure_certificate, make_certificate
-from garrison.ground.questions import plain
 
 NOW = datetime.now(UTC)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from garrison.api.enrollment.fallbacks import fallbacks, on_other_ports
-from garrison.fabric.identity.node_info import NodeInfo
+from garrison.coordination.identity.node_info import NodeInfo
 
 
 def node(name: str, address: str, agent_port: int = 1514, *, serves_agents: bool = True) -> NodeInfo:

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from garrison.api.enrollment.trust import EnrollmentTrust, trust
-from garrison.api.questions import CertificateCheck
-from garrison.fabric.identity.node_info import NodeInfo
+from garrison.api.rpc import CertificateCheck
+from garrison.coordination.identity.node_info import NodeInfo
 
 A, B = (f"-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n" for text in ("AAAA", "BBBB"))
 

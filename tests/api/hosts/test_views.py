@@ -11,13 +11,14 @@ from pathlib import Path
 
 import pytest
 
-from garrison.api.backend import host_states_serve
-from garrison.api.hosts import changes_load, pages_load, rows_load
+from garrison.api.backend import host_states
+from garrison.api.hosts import changes_reader, pages
+from garrison.api.hosts import rows as rows_load
 from garrison.api.hosts.kinds import KINDS
 from garrison.api.hosts.match import VersionBound
 from garrison.api.hosts.views import LASTING
-from garrison.ground.tasks import start
-from garrison.hosts.reader_load import HostReader
+from garrison.core.tasks import start
+from garrison.hosts.reader import HostReader
 from garrison.hosts.schema import SUSPECT, agent_number, moment_of
 from garrison.hosts.tables import FILES, NETWORK_ADDRESS, PACKAGES, PORTS, TABLES
 from tests.api.hosts.lab import DEB, TCP, HostApi, day, host_api
@@ -80,11 +81,11 @@ async def test_rare_values_count_hosts_and_not_rows(tmp_path: Path, monkeypatch:
         values = f"{HOSTS}/values"
         exact = {kind: await api.lines(values, "values hosts is_exact", kind=kind) for kind in KINDS}
         assert exact["processes"] == ["{'name': 'nc'} 1 True", "{'name': 'nginx'} 3 True"]
-        monkeypatch.setattr(pages_load, "MAX_COUNTED_ROWS", 0)
+        monkeypatch.setattr(pages, "MAX_COUNTED_ROWS", 0)
         assert {kind: await api.lines(values, "values hosts is_exact", kind=kind) for kind in KINDS} == exact
         past = await api.lines(values, "hosts", by="version", as_of=day(2), agents_list="001,003")
         assert past == ["1", "1", "2"]
-        monkeypatch.setattr(pages_load, "MIN_EXACT_HOSTS", 2)
+        monkeypatch.setattr(pages, "MIN_EXACT_HOSTS", 2)
         common, rare = await api.items(values, kind="processes", order="common")
         assert (common["hosts"], common["is_exact"]) == (3, False)
         assert rare["is_exact"] and rare["agents"] == [{"id": "001", "name": "host-1"}]
@@ -117,7 +118,7 @@ async def test_changes_and_differences(tmp_path: Path, monkeypatch: pytest.Monke
         assert await api.lines(diff, "name", other="002", to=day(2), kinds=",".join(KINDS)) == ["openssl"]
         assert await api.error(diff, other="002", from_="1d") == 1307
         assert await api.error(diff, 404, other="999") == 1701
-        monkeypatch.setattr(changes_load, "MAX_COMPARED_ROWS", 2)
+        monkeypatch.setattr(changes_reader, "MAX_COMPARED_ROWS", 2)
         assert not (await api.data(changes))["is_complete"] and await api.error(diff) == 1405
 
 
@@ -186,7 +187,7 @@ async def test_limits_of_size_and_time(tmp_path: Path, monkeypatch: pytest.Monke
         await asyncio.to_thread(began.wait, 60)
         reading.cancel()
         assert await asyncio.to_thread(interrupted.wait, 60)
-        monkeypatch.setattr(host_states_serve, "MAX_RESULT_BYTES", 10_000)
+        monkeypatch.setattr(host_states, "MAX_RESULT_BYTES", 10_000)
         for number in range(20):
             api.store.put(1, FILES, path=f"/{number}" + "x" * 900)
         assert await api.error("/syscheck/001") == 1405

@@ -12,10 +12,10 @@ import httpx
 import pytest
 
 from garrison.api.http.http_server import HttpServer
-from garrison.ground.clock import SystemClock
-from garrison.ground.errors import ConfigError
-from garrison.ground.tasks import Stop
-from garrison.search.live import AlertBatch
+from garrison.core.clock import SystemClock
+from garrison.core.errors import ConfigError
+from garrison.core.tasks import Stop
+from garrison.history.search.live import AlertBatch
 from garrison.web import port as web_port
 from garrison.web import request as web_request
 from tests.support.api.node import api_node, settings_of

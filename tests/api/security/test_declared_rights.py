@@ -11,7 +11,7 @@ import pytest
 from garrison.api.http.errors import ApiError
 from garrison.api.http.routes import Call, Route
 from garrison.api.route_table import all_routes
-from garrison.api.security.accounts_serve import Caller
+from garrison.api.security.accounts import Caller
 from garrison.api.security.declared_rights import UNKNOWN_NODE, answering_node, demand_declared
 from garrison.api.security.model import User
 from garrison.api.security.rights import Policy, Rights

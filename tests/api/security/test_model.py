@@ -13,14 +13,14 @@ from typing import Any
 import jwt
 import pytest
 
-from garrison.api.questions import ChangeSharedFile
+from garrison.api.rpc import ChangeSharedFile
 from garrison.api.security.change import read_policy
 from garrison.api.security.model import decode_security, encode_security, first_security
 from garrison.api.security.store import BUCKET, DOCUMENT
-from garrison.fabric.dispatcher import API_CALL
-from garrison.fabric.gateway import rights
-from garrison.ground.errors import EngineLost, PeerError
-from garrison.ground.questions import TABLE
+from garrison.coordination.dispatcher import API_CALL
+from garrison.coordination.gateway import rights
+from garrison.core.errors import EngineLost, PeerError
+from garrison.core.rpc import TABLE
 from tests.support.api.node import ApiNode, api_node, settings_of
 from tests.support.clock import FakeClock
 from tests.support.memory_fabric import Hub

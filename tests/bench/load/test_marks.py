@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.load import load_folder
+from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.bench.load import lines
 from garrison.bench.load.marks import MarkReader

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from garrison.cli.cluster import tables as cluster_tables
-from garrison.cluster.questions.agents import ListedAgent
-from garrison.cluster.questions.nodes import HealthReport, ListedNode
-from garrison.ground.questions import convert
+from garrison.cluster.rpc.agents import ListedAgent
+from garrison.cluster.rpc.nodes import HealthReport, ListedNode
+from garrison.core.rpc import convert
 from tests.support.questions import filled
 
 

@@ -13,7 +13,7 @@ import pytest
 
 from garrison.cli.main import main
 from garrison.cli.setup.launchers import LAUNCHER, mend_launchers
-from garrison.ground.request_process import RequestProcess
+from garrison.core.request_process import RequestProcess
 
 ROOT = Path(__file__).resolve().parents[3]
 

@@ -21,9 +21,9 @@ from garrison.cli.target import https_client
 from garrison.cli.target.client import LocalTarget
 from garrison.cli.target.https_client import RemoteTarget
 from garrison.cluster.control.context_store import contexts_path, load_contexts
+from garrison.core import version
+from garrison.core.errors import Refused
 from garrison.enrollment.tls_store import make_certificate
-from garrison.ground import version
-from garrison.ground.errors import Refused
 from tests.support.cluster import Cluster, cluster
 from tests.support.dashboard import ALERT_RULES, promtool
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.cluster.admission import serve as admission_serve
+from garrison.cluster.admission import service as admission_serve
 from garrison.cluster.admission.plan import (
     FAULTY_AFTER_S,
     HEALTHY_AFTER_S,
@@ -16,7 +16,7 @@ from garrison.cluster.admission.plan import (
     Reason,
     reasons,
 )
-from garrison.cluster.admission.serve import Admission
+from garrison.cluster.admission.service import Admission
 from tests.support.clock import FakeClock
 
 MIB = 1 << 20

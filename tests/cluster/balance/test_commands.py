@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from garrison.cluster.balance.commands import BalanceCommands, move, order_move
-from garrison.cluster.questions.failover import MAX_MOVED, MAX_REFUSED_S
-from garrison.ground.errors import FabricError, Refused
+from garrison.cluster.rpc.failover import MAX_MOVED, MAX_REFUSED_S
+from garrison.core.errors import FabricError, Refused
 from tests.support.memory_fabric import Hub
 from tests.support.questions import dependencies
 

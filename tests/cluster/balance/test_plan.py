@@ -35,7 +35,7 @@ from garrison.cluster.balance.state import (
     started,
     tracked,
 )
-from garrison.fabric.identity.node_info import NodeInfo
+from garrison.coordination.identity.node_info import NodeInfo
 
 
 def loaded(name: str, agents: int, events_per_s: float = 0.0, room: int = 1 << 30) -> NodeInfo:

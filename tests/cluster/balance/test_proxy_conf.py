@@ -20,7 +20,7 @@ from garrison.cluster.balance.proxy_conf import (
     haproxy_conf,
     nginx_conf,
 )
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 Make = Callable[[Sequence[BalancedNode], BalancerOptions], str]
 

@@ -12,10 +12,10 @@ import pytest
 
 from garrison.cli.main import main
 from garrison.cluster.control.client import SOCKET, NotRunning, ask, exchange
-from garrison.cluster.questions.status import ClusterStatus, ShowClusterStatus
+from garrison.cluster.rpc.status import ClusterStatus, ShowClusterStatus
 from garrison.cluster.status.report import NodeReport
-from garrison.ground.questions import plain
-from garrison.ground.unix_path import short_socket_path
+from garrison.core.rpc import plain
+from garrison.core.unix_path import short_socket_path
 from tests.support.questions import filled
 
 

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from garrison.cluster.control.delivery_client import Delivery
-from garrison.cluster.questions.agents import MAX_IN_A_CALL, SendToOwnAgents
-from garrison.ground.batches import batched
-from garrison.ground.errors import Refused
-from garrison.ground.questions import decode, encode
+from garrison.cluster.rpc.agents import MAX_IN_A_CALL, SendToOwnAgents
+from garrison.core.batches import batched
+from garrison.core.errors import Refused
+from garrison.core.rpc import decode, encode
 from garrison.wire import control
 from tests.support.memory_fabric import Hub
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from garrison.cluster.control.first_groups import first_groups
-from garrison.shared.merge import FileBundle
+from garrison.filesync.merge import FileBundle
 
 BUNDLES = {("web",): FileBundle(data=b"", md5="aa"), ("web", "db"): FileBundle(data=b"", md5="bb")}
 

@@ -12,10 +12,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from garrison.cluster.control.server import ControlServer
-from garrison.cluster.questions.agents import AddAgent
-from garrison.cluster.questions.nodes import ShowRole
-from garrison.ground.errors import EngineAway, FabricError, Refused, StoreError
-from garrison.ground.questions import Question, plain
+from garrison.cluster.rpc.agents import AddAgent
+from garrison.cluster.rpc.nodes import ShowRole
+from garrison.core.errors import EngineAway, FabricError, Refused, StoreError
+from garrison.core.rpc import Question, plain
 
 
 def ask(line: bytes, error: Exception | None = None) -> Any:

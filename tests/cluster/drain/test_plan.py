@@ -24,11 +24,11 @@ from garrison.cluster.drain.plan import (
     blocker,
     next_batch,
 )
-from garrison.cluster.drain.serve import Draining
+from garrison.cluster.drain.service import Draining
 from garrison.cluster.drain.store import DrainMark, DrainMarks, decode_mark, encode_mark
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground.errors import PeerError
-from garrison.ground.tasks import Stop, start
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.core.errors import PeerError
+from garrison.core.tasks import Stop, start
 from tests.support.clock import FakeClock
 from tests.support.memory_fabric import Hub
 from tests.support.wait import until

@@ -11,7 +11,7 @@ import pytest
 from garrison.cli.cluster.drift import drift_lines
 from garrison.cluster.drift.commands import DriftCommands
 from garrison.cluster.drift.compare import Drift, NodeSettings, drift_of, masked
-from garrison.cluster.questions.configuration import ShowDrift
+from garrison.cluster.rpc.configuration import ShowDrift
 from garrison.cluster.settings.versions import NOTHING
 from garrison.config.settings import (
     MAX_SETTINGS,
@@ -22,8 +22,8 @@ from garrison.config.settings import (
     settings_of_options,
     settings_of_xml,
 )
-from garrison.ground.errors import PeerError
-from garrison.ground.questions import convert, encode, plain
+from garrison.core.errors import PeerError
+from garrison.core.rpc import convert, encode, plain
 from tests.support.clock import SeededEntropy
 from tests.support.memory_fabric import Hub
 from tests.support.played import played

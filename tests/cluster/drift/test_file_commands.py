@@ -9,10 +9,10 @@ from types import SimpleNamespace
 import pytest
 
 from garrison.cluster.drift.file_commands import MAX_LINES, FileCommands
-from garrison.cluster.questions.configuration import CompareFile
+from garrison.cluster.rpc.configuration import CompareFile
 from garrison.config.home import Home
-from garrison.fabric.dispatcher import Dispatcher
-from garrison.ground.errors import FabricError, Refused
+from garrison.coordination.dispatcher import Dispatcher
+from garrison.core.errors import FabricError, Refused
 from tests.support.memory_fabric import Hub
 from tests.support.played import played
 from tests.support.questions import dependencies

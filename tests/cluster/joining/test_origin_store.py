@@ -16,9 +16,9 @@ from garrison.cluster.joining.origin_store import (
 )
 from garrison.cluster.joining.plan import Origin, Place
 from garrison.config.home import Home
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground.errors import StoreError
-from garrison.ground.questions import encode
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.core.errors import StoreError
+from garrison.core.rpc import encode
 from tests.support.idle_node import idle_node
 from tests.support.played import played
 

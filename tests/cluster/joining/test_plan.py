@@ -17,7 +17,7 @@ from garrison.cluster.joining.plan import (
     judge,
     may_have_moved,
 )
-from garrison.fabric.identity.node_info import NodeInfo
+from garrison.coordination.identity.node_info import NodeInfo
 
 OURS, THEIRS = frozenset({"a" * 32}), frozenset({"b" * 32})
 

@@ -10,11 +10,11 @@ import pytest
 from msgspec.structs import replace
 
 from garrison.cluster.keys.worker_claims import WorkerClaims, may_take
-from garrison.fabric.gateway.server import Gateway
-from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
-from garrison.fabric.identity.restricted_nodes import RestrictedNode
-from garrison.ground.errors import Refused
-from garrison.ground.tasks import Stop, start
+from garrison.coordination.gateway.server import Gateway
+from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
+from garrison.coordination.identity.restricted_nodes import RestrictedNode
+from garrison.core.errors import Refused
+from garrison.core.tasks import Stop, start
 from garrison.registry.statuses.model import AgentStatus, decode_status, encode_status
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire.keepalive import Keepalive

@@ -19,8 +19,8 @@ from garrison.cluster.members.plan import (
     next_step,
     plan_change,
 )
-from garrison.fabric.engine.conf import check_members, replicas
-from garrison.ground.errors import ConfigError, PeerError, Refused
+from garrison.coordination.nats.conf import check_members, replicas
+from garrison.core.errors import ConfigError, PeerError, Refused
 
 A, B, C, D, E = (f"10.0.0.{number}" for number in range(1, 6))
 THREE, FIVE = (A, B, C), (A, B, C, D, E)

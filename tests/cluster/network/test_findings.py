@@ -6,8 +6,8 @@ from dataclasses import replace
 
 from garrison.cluster.network.findings import Examination, findings
 from garrison.cluster.network.survey import Path, PortUse, Survey
-from garrison.fabric.engine.probe_client import PortProbe, Reach
-from garrison.fabric.identity.node_info import NodeInfo
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.coordination.nats.probe_client import PortProbe, Reach
 
 OWN = Survey(
     node="m1", version="0.4.0", protocol=5, address="192.0.2.1", own="192.0.2.1",

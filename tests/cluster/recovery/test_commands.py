@@ -14,13 +14,13 @@ import pytest
 
 from garrison.cluster.recovery.commands import RecoveryCommands
 from garrison.cluster.recovery.plan import PushedCopy
-from garrison.fabric.dispatcher import Dispatcher
-from garrison.ground.clock import SystemClock
-from garrison.ground.tasks import start
-from garrison.shared.sync import SharedFiles
+from garrison.coordination.dispatcher import Dispatcher
+from garrison.core.clock import SystemClock
+from garrison.core.tasks import start
+from garrison.filesync.sync import SharedFiles
+from tests.filesync import test_sync as files
 from tests.registry import test_store as agents
 from tests.registry.test_store import order
-from tests.shared import test_sync as files
 from tests.support.clock import SeededEntropy
 from tests.support.memory_fabric import Hub
 from tests.support.questions import command, dependencies

@@ -9,9 +9,9 @@ import pytest
 
 from garrison.cluster.recovery.plan import PushedCopy, Snapshot, source_of
 from garrison.cluster.recovery.stores import AGENTS, FILES, USERS
-from garrison.fabric.table_id import TableCopy, TableId
-from garrison.ground.errors import PeerError
-from garrison.ground.questions import convert, plain
+from garrison.coordination.table_id import TableCopy, TableId
+from garrison.core.errors import PeerError
+from garrison.core.rpc import convert, plain
 
 OLD = Snapshot(node="w1", agents=90, position=50, agents_table="a", agents_alarm="lost", files=3)
 NEW = replace(OLD, node="w2", agents=80, position=70, files=9, files_alarm="lost")

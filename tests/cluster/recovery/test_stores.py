@@ -10,8 +10,8 @@ from garrison.cli.backup.save import SAVERS
 from garrison.cluster.recovery.commands import RecoveryCommands
 from garrison.cluster.recovery.stores import STORES
 from garrison.config.home import NODE_FOLDERS
+from garrison.filesync.manifest import FILES, FOLDERS
 from garrison.node.command_sets import command_dependencies, make_command_sets
-from garrison.shared.manifest import FILES, FOLDERS
 from tests.support.idle_node import idle_node
 from tests.support.played import played
 

@@ -27,8 +27,8 @@ from garrison.cluster.settings.versions import (
     surplus,
 )
 from garrison.config.pushed import MAX_BYTES
-from garrison.ground.errors import PeerError
-from garrison.ground.questions import decode
+from garrison.core.errors import PeerError
+from garrison.core.rpc import decode
 
 decode_checked = partial(decode, kind=ConfigCheckResult)
 decode_taken = partial(decode, kind=UsedVersion)

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from garrison.cli.cluster.status_text import status_text
 from garrison.cluster.admission.plan import Reason
-from garrison.cluster.questions.status import ClusterStatus
+from garrison.cluster.rpc.status import ClusterStatus
 from garrison.cluster.status.health import (
     ClusterView,
     MemberView,
@@ -22,8 +22,8 @@ from garrison.cluster.status.health import (
     problems,
 )
 from garrison.cluster.status.report import MAX_PROBLEMS, NodeReport, shortened
-from garrison.ground.errors import PeerError
-from garrison.ground.questions import convert, decode, plain
+from garrison.core.errors import PeerError
+from garrison.core.rpc import convert, decode, plain
 
 GIB = 1 << 30
 WARNING, CRITICAL = Severity.WARNING, Severity.CRITICAL

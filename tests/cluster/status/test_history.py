@@ -17,8 +17,8 @@ from garrison.cluster.status.history import (
     decode_series,
     joined,
 )
-from garrison.ground.errors import PeerError
-from garrison.ground.questions import Document, convert, plain
+from garrison.core.errors import PeerError
+from garrison.core.rpc import Document, convert, plain
 
 NOON = 1_800_000_000 // 60
 

@@ -9,15 +9,15 @@ from typing import Any
 import pytest
 
 from garrison.alerts.tally import AlertCounts
+from garrison.cluster.audit.changes import JournalEntry
 from garrison.cluster.failover_commands import FailoverCommands
-from garrison.cluster.journal.changes import JournalEntry
 from garrison.cluster.leadership_commands import LeadershipCommands
-from garrison.cluster.questions.status import ListChanges
+from garrison.cluster.rpc.status import ListChanges
 from garrison.cluster.status.history import History, HistoryReading
 from garrison.cluster.status.history_commands import HistoryCommands
-from garrison.fabric.dispatcher import handler
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground.errors import EngineAway, Refused
+from garrison.coordination.dispatcher import handler
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.core.errors import EngineAway, Refused
 from tests.support.clock import FakeClock
 from tests.support.memory_fabric import Hub
 from tests.support.played import played

@@ -12,11 +12,11 @@ from hypothesis import strategies as st
 
 from garrison.cluster.status.known_nodes import MAX_KNOWN_NODES, absent, changed, decode_nodes
 from garrison.cluster.status.known_nodes_store import KnownNodes
-from garrison.fabric.identity.node_info import NodeInfo, decode_node_info, encode_node_info
-from garrison.fabric.presence_store import ENTRY_S, Presence
-from garrison.ground.errors import PeerError
-from garrison.ground.questions import encode
-from garrison.ground.tasks import Stop, start
+from garrison.coordination.identity.node_info import NodeInfo, decode_node_info, encode_node_info
+from garrison.coordination.presence import ENTRY_S, Presence
+from garrison.core.errors import PeerError
+from garrison.core.rpc import encode
+from garrison.core.tasks import Stop, start
 from tests.support.clock import FakeClock
 from tests.support.memory_fabric import Hub
 from tests.support.played import played

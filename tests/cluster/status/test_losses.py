@@ -7,8 +7,8 @@ from pathlib import Path
 
 from garrison.cluster.status.losses import KINDS, SHOWN_FOR_S, RecentLosses
 from garrison.cluster.status.report import MAX_PROBLEMS, MAX_TEXT, shortened
-from garrison.console.catalog_load import phrasebook
 from garrison.console.languages import CHINESE
+from garrison.console.translations import phrasebook
 from tests.support.idle_node import idle_node
 from tests.support.played import played
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from garrison.cluster.status.members import member_views
-from garrison.fabric.identity.node_info import NodeInfo
+from garrison.coordination.identity.node_info import NodeInfo
 
 A, B, C, NEW = (NodeInfo(name=name, address=f"{name}.example.org", is_member=True) for name in "abcd")
 

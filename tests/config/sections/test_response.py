@@ -10,8 +10,8 @@ from garrison.analysis.patterns.languages import RegexPattern
 from garrison.config.model import AgentRespondingConfig, RespondingConfig, ResponseConfig
 from garrison.config.parse import parse_agent, parse_manager
 from garrison.config.sections.checks import regex_check
-from garrison.ground.errors import ConfigError
-from garrison.ground.osregex import BadOsRegex
+from garrison.core.errors import ConfigError
+from garrison.core.osregex import BadOsRegex
 
 DROP = """<command><name>firewall-drop</name><executable>firewall-drop</executable>
 <extra_args>-t  fast</extra_args><timeout_allowed>yes</timeout_allowed></command>

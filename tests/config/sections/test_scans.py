@@ -10,7 +10,7 @@ from garrison.cli.main import main
 from garrison.config import agent_conf
 from garrison.config.parse import parse_agent
 from garrison.config.sections.scans import ScansConfig
-from garrison.ground.errors import ConfigError
+from garrison.core.errors import ConfigError
 from tests.agent.states.lab import configured
 
 

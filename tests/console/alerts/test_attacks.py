@@ -10,12 +10,12 @@ import pytest
 from garrison.cluster.status.history import joined
 from garrison.console.alerts.charts import stacked
 from garrison.console.pages.cluster import overview
-from garrison.ground.errors import NodeAway
-from garrison.ground.questions import plain
-from garrison.search.scan_load import search
+from garrison.core.errors import NodeAway
+from garrison.core.rpc import plain
+from garrison.history.search.scan import search
 from tests.console.foreign_data import fill
 from tests.console.pages.test_overview import chart, history
-from tests.search.written import alert, file_of, lines_of
+from tests.history.search.written import alert, file_of, lines_of
 from tests.support.console.pages import console
 from tests.support.played import played
 

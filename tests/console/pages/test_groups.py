@@ -8,10 +8,10 @@ from contextlib import asynccontextmanager
 from html import unescape
 from pathlib import Path
 
-from garrison.console.application_serve import Response
+from garrison.console.application import Response
 from garrison.console.visit import digest
-from garrison.ground.errors import Refused
-from garrison.shared.precondition import CHANGED, is_met
+from garrison.core.errors import Refused
+from garrison.filesync.precondition import CHANGED, is_met
 from tests.api.lab import furnish
 from tests.support.api.played import PlayedApi
 from tests.support.api.played import played as api_of

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from garrison.cluster.journal import changes
+from garrison.cluster.audit import changes
 from garrison.console.pages.cluster import journal
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from garrison.console.visit import digest
-from garrison.ground.errors import Refused
-from garrison.shared.precondition import CHANGED
+from garrison.core.errors import Refused
+from garrison.filesync.precondition import CHANGED
 from tests.support.console.pages import console
 from tests.support.played import played
 

@@ -14,9 +14,9 @@ import pytest
 from msgspec.structs import asdict
 
 from garrison.console.texts.update_command import update_command
-from garrison.ground.questions import TABLE, convert, plain
+from garrison.core.rpc import TABLE, convert, plain
 from garrison.vulnerabilities.decisions import FindingDecision, stamped
-from garrison.vulnerabilities.questions import ChangeDecisions, FindingFilter, FindingQuestion
+from garrison.vulnerabilities.rpc import ChangeDecisions, FindingFilter, FindingQuestion
 from tests.api.lab import answer_plainly, furnish
 from tests.support.console.pages import Lab, console
 from tests.support.played import played

@@ -10,7 +10,7 @@ import pytest
 from playwright.sync_api import Browser, expect
 
 from garrison.console.ports import ApiCall
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 from tests.support.api.played import PlayedApi
 from tests.support.console.browser import barriers, browser, visitor
 from tests.support.console.pages import Lab

@@ -15,12 +15,12 @@ import yaml
 
 from garrison import agent, ruleset
 from garrison.api.security.rights_table import ACTIONS
-from garrison.cluster.journal.changes import Kind
+from garrison.cluster.audit.changes import Kind
 from garrison.cluster.status import health
 from garrison.console.alerts.rows import with_translations
-from garrison.console.catalog_load import phrasebook, read_phrases
 from garrison.console.languages import CHINESE
 from garrison.console.texts.phrases import PLACEHOLDER, Phrasebook
+from garrison.console.translations import phrasebook, read_phrases
 
 BOOK = Phrasebook([("rule 7", "login of $(user) failed from $(ip).", "$(ip) 上的 $(user) 登录失败。")])
 

@@ -16,8 +16,8 @@ from garrison.cli.backup import archive_store
 from garrison.cli.backup.archive_store import HISTORY, KEYS, LIST, USERS, read_archive, write_archive
 from garrison.cli.backup.hosts_store import save_hosts
 from garrison.cli.main import main
+from garrison.core.errors import StoreError
 from garrison.enrollment.password_store import make_password
-from garrison.ground.errors import StoreError
 from garrison.hosts.tables import PACKAGES
 from garrison.registry.model import Agent
 from tests.hosts.lab import HostLab

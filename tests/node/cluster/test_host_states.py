@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 from pathlib import Path
 
-from garrison.hosts.reader_load import HostRow, read_hosts
+from garrison.hosts.reader import HostRow, read_hosts
 from garrison.hosts.schema import store_path
 from garrison.hosts.tables import FILES, ROOTCHECK, SCA_CHECKS, HostTable
 from garrison.registry.model import Agent

@@ -14,7 +14,7 @@ from itertools import groupby
 
 import pytest
 
-from garrison.ground.errors import GarrisonError
+from garrison.core.errors import GarrisonError
 from tests.support.cluster import Cluster, cluster
 
 

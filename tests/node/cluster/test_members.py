@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.ground.tasks import start
+from garrison.core.tasks import start
 from tests.node.cluster.test_drain import at, enroll, failed_login, garrison, users
 from tests.support.cluster import Cluster, cluster
 from tests.support.peers.roaming_agent import RoamingAgent, roaming

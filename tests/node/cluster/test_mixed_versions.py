@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from garrison.ground.errors import GarrisonError
+from garrison.core.errors import GarrisonError
 from tests.support import next_version_node
 from tests.support.cluster import ENDS_WITHIN_S, Cluster, cluster
 

@@ -13,12 +13,12 @@ from typing import Any
 
 import pytest
 
-from garrison.cluster.questions.configuration import CheckConfig
 from garrison.cluster.recovery.plan import restored_version
+from garrison.cluster.rpc.configuration import CheckConfig
 from garrison.cluster.settings import commands as config_commands
-from garrison.cluster.settings import serve as pushed_serve
+from garrison.cluster.settings import service as pushed_serve
 from garrison.cluster.settings.commands import ConfigCommands
-from garrison.cluster.settings.serve import PushedConfig
+from garrison.cluster.settings.service import PushedConfig
 from garrison.cluster.settings.versions import (
     BUCKET,
     ConfigVersion,
@@ -27,11 +27,11 @@ from garrison.cluster.settings.versions import (
     encode_version,
 )
 from garrison.config.home import Home
-from garrison.config.load import load_manager
-from garrison.ground.clock import SystemClock
-from garrison.ground.errors import EngineAway, Refused
-from garrison.ground.questions import decode, encode
-from garrison.ground.tasks import Stop, TaskSet, start
+from garrison.config.reader import load_manager
+from garrison.core.clock import SystemClock
+from garrison.core.errors import EngineAway, Refused
+from garrison.core.rpc import decode, encode
+from garrison.core.tasks import Stop, TaskSet, start
 from tests.support.memory_fabric import Hub
 from tests.support.questions import command, dependencies
 from tests.support.wait import until

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from garrison.channel.admission_server import MOVED
 from garrison.cluster.balance.proxy_conf import STREAM_MODULE
 from garrison.config import template
+from garrison.ingest.admission import MOVED
 from garrison.registry.model import Agent
 from tests.agent.test_against_manager import agent_running, append
 from tests.node.cluster.test_drain import at, enroll, failed_login, garrison, users

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from garrison.cluster.keys.cluster_keys import ClusterKeys
-from garrison.cluster.network.placement_load import Placement
+from garrison.cluster.network.placement import Placement
 from garrison.config.home import Home
 from garrison.config.model import ClusterConfig
-from garrison.fabric.identity.certificates import (
+from garrison.coordination.identity.certificates import (
     SERVER_NAME,
     IdentityFiles,
     derive_authorities,
@@ -21,9 +21,9 @@ from garrison.fabric.identity.certificates import (
     succession,
     write_identity,
 )
-from garrison.fabric.session_client import client_context
-from garrison.ground.entropy import SystemEntropy
-from garrison.ground.errors import Refused, StoreError
+from garrison.coordination.session import client_context
+from garrison.core.entropy import SystemEntropy
+from garrison.core.errors import Refused, StoreError
 from tests.support.cluster import KEY, Cluster, cluster
 
 NEW = "fedcba9876543210fedcba9876543210"

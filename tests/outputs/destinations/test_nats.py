@@ -10,7 +10,7 @@ from pathlib import Path
 import nats
 import orjson
 
-from garrison.fabric.engine.process_serve import find_binary
+from garrison.coordination.nats.server import find_binary
 from tests.outputs.lab import OutputLab, alert
 from tests.outputs.peers import certificate, running, trusting
 from tests.support.ports import free_port

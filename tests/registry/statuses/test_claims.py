@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 from garrison.registry.statuses.claims import MAX_EPOCH_STEP, checked_claim, former_holder, voided
 from garrison.registry.statuses.model import AgentStatus
 

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from garrison.ground.tasks import Stop, start
+from garrison.core.tasks import Stop, start
 from garrison.registry.statuses.model import AgentStatus, decode_status
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire.keepalive import Keepalive

@@ -9,8 +9,8 @@ from datetime import timedelta
 import pytest
 from msgspec.structs import replace
 
-from garrison.ground.errors import PeerError
-from garrison.ground.tasks import Stop, start
+from garrison.core.errors import PeerError
+from garrison.core.tasks import Stop, start
 from garrison.registry.statuses.model import (
     AgentStatus,
     HeardAgents,

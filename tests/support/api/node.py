@@ -21,9 +21,9 @@ from urllib.parse import urlencode
 
 from garrison.api.agents.index import AgentIndex, agent_index_of
 from garrison.api.agents.items import AgentRow, manager_row
-from garrison.api.backend.host_states_serve import ThreadedHostStates
-from garrison.api.backend.thread_pool_serve import ThreadPool
-from garrison.api.http.application_serve import Application
+from garrison.api.backend.host_states import ThreadedHostStates
+from garrison.api.backend.thread_pool import ThreadPool
+from garrison.api.http.application import Application
 from garrison.api.http.envelope import ApiReply
 from garrison.api.http.errors import ApiError
 from garrison.api.http.request import RequestHead
@@ -33,21 +33,18 @@ from garrison.api.ports import Api
 from garrison.api.route_table import all_routes
 from garrison.api.ruleset.store import RulesetFiles
 from garrison.api.security import passwords
-from garrison.api.security.accounts_serve import Accounts
+from garrison.api.security.accounts import Accounts
 from garrison.api.security.store import SecurityStore
 from garrison.config.home import Home
 from garrison.config.model import RulesetConfig
-from garrison.fabric.dispatcher import Gathered, gather_answers
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, Fault, NodeAway, PeerError, Refused
-from garrison.ground.questions import TABLE, A, Question, answer_type, plain
-from garrison.ground.tasks import Stop, TaskSet
-from garrison.hosts.schema import store_path
-from garrison.hosts.tables import HostTable
-from garrison.registry.model import Agent
-from garrison.registry.statuses.model import AgentStatus
-from garrison.search.messages import (
+from garrison.coordination.dispatcher import Gathered, gather_answers
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.core.clock import Clock
+from garrison.core.errors import FabricError, Fault, NodeAway, PeerError, Refused
+from garrison.core.rpc import TABLE, A, Question, answer_type, plain
+from garrison.core.tasks import Stop, TaskSet
+from garrison.history.search.alert_stream import AlertStream
+from garrison.history.search.messages import (
     CountedAlerts,
     CountedValues,
     CountValues,
@@ -58,7 +55,10 @@ from garrison.search.messages import (
     SearchRequest,
     SearchResult,
 )
-from garrison.search.stream_serve import AlertStream
+from garrison.hosts.schema import store_path
+from garrison.hosts.tables import HostTable
+from garrison.registry.model import Agent
+from garrison.registry.statuses.model import AgentStatus
 from tests.hosts.lab import HostLab
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.memory_fabric import Hub

@@ -14,8 +14,8 @@ from typing import Any
 
 from garrison.api.http.http_server import HttpServer
 from garrison.api.http.settings import ApiSettings
-from garrison.ground.clock import SystemClock
-from garrison.ground.tasks import Stop, TaskSet
+from garrison.core.clock import SystemClock
+from garrison.core.tasks import Stop, TaskSet
 from tests.support.api.node import ApiNode, api_node, settings_of
 from tests.support.ports import free_port
 from tests.support.wait import until

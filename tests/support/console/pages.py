@@ -15,9 +15,9 @@ from urllib.parse import urlencode
 
 from garrison.api.http.settings import ApiSettings
 from garrison.console.answer_cache import AnswerCache
-from garrison.console.application_serve import Console, ConsoleRequest, Response
+from garrison.console.application import Console, ConsoleRequest, Response
 from garrison.console.page_table import all_page_routes
-from garrison.node.console_serve import OwnApi
+from garrison.node.console import OwnApi
 from tests.support.api.node import ApiNode, api_node
 from tests.support.clock import SeededEntropy
 

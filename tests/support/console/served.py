@@ -14,12 +14,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from garrison.console.answer_cache import AnswerCache
-from garrison.console.application_serve import Console
+from garrison.console.application import Console
 from garrison.console.http_server import ConsoleServer
 from garrison.console.page_table import all_page_routes
-from garrison.ground.clock import SystemClock
-from garrison.ground.tasks import Stop
-from garrison.node.console_serve import OwnApi
+from garrison.core.clock import SystemClock
+from garrison.core.tasks import Stop
+from garrison.node.console import OwnApi
 from tests.support.api.played import PlayedApi, played
 from tests.support.clock import SeededEntropy
 from tests.support.console.pages import Lab, console

@@ -11,8 +11,8 @@ from typing import Any
 
 from garrison.cluster.control.client import SOCKET
 from garrison.cluster.control.server import ControlServer
-from garrison.ground.questions import TABLE, Question, answer_type, plain
-from garrison.ground.tasks import Stop
+from garrison.core.rpc import TABLE, Question, answer_type, plain
+from garrison.core.tasks import Stop
 from tests.support.questions import filled, kind_named
 from tests.support.wait import until
 

@@ -12,7 +12,7 @@ import contextlib
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 
-from garrison.ground.tasks import Stop, start
+from garrison.core.tasks import Stop, start
 from garrison.registry.model import Agent
 from garrison.wire import control
 from tests.support.peers.stock_agent import StockAgent

@@ -20,7 +20,7 @@ from dataclasses import dataclass
 import pcre2
 
 from garrison.config.sections.log_pattern import MAX_STEPS
-from garrison.ground import osregex
+from garrison.core import osregex
 
 MAX_LINE_BYTES = 65_536
 """The longest line that is searched. A longer one leaves its rule undecided, unless another line fits."""

@@ -21,10 +21,10 @@ from itertools import count
 
 from garrison.agent.connection.outgoing import InFlight, QueuedEvent
 from garrison.config.model import ServerConfig
-from garrison.ground.clock import Clock
-from garrison.ground.connect import connect_first, resolve
-from garrison.ground.errors import PeerError
-from garrison.ground.tasks import TaskSet, first_of, start
+from garrison.core.clock import Clock
+from garrison.core.connect import connect_first, resolve
+from garrison.core.errors import PeerError
+from garrison.core.tasks import TaskSet, first_of, start
 from garrison.wire.agent_frame import MAX_ENVELOPE_BYTES, FrameReader, encode_frame
 from garrison.wire.agent_message import PING, PONG
 

@@ -45,7 +45,7 @@ from garrison.agent.connection.server_rotation import ServerRotation
 from garrison.agent.connection.session_settings import AgentFacts, SessionSettings
 from garrison.agent.connection.watchdog import CONFIRM_DATAGRAMS_AFTER_S, Watchdog
 from garrison.config.model import ServerConfig
-from garrison.ground.log import printable
+from garrison.core.log import printable
 from garrison.wire import control
 from garrison.wire.client_keys import KeyEntry
 from garrison.wire.receipts import NODE_STOPS, Agreement

@@ -18,7 +18,7 @@ from typing import NamedTuple
 from garrison.agent.commands import AgentLogLine
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.sources.tail import Position, decode_positions, encode_positions
-from garrison.ground.entropy import Entropy
+from garrison.core.entropy import Entropy
 from garrison.wire.receipts import NUMBERED, encode_number, split_number
 
 SPOOL_FORMAT = 1

@@ -12,7 +12,7 @@ import msgspec
 
 from garrison.agent.states.table import ScannedRow
 from garrison.config.sections.scans import SyscheckConfig
-from garrison.ground.errors import StoreError
+from garrison.core.errors import StoreError
 
 _SCHEMA = """
 PRAGMA synchronous = NORMAL;

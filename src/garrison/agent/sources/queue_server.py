@@ -13,8 +13,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 from garrison.agent.connection.outgoing import QueuedEvent
-from garrison.ground.errors import StoreError
-from garrison.ground.unix_path import short_socket_path
+from garrison.core.errors import StoreError
+from garrison.core.unix_path import short_socket_path
 
 MIN_BYTES = 4
 MAX_BYTES = 65536

@@ -12,7 +12,7 @@ from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.sources.tail import MAX_LINE_BYTES
 from garrison.config.model import LocalfileConfig
 from garrison.config.sections.log_pattern import LogPattern
-from garrison.ground.clock import Clock
+from garrison.core.clock import Clock
 
 LOGCOLLECTOR = "wazuh-logcollector"
 

@@ -24,8 +24,8 @@ from garrison.analysis.program import (
     OrderWord,
 )
 from garrison.analysis.syntax import RuleElementNode, read_elements
-from garrison.ground.errors import RuleError
-from garrison.ground.osregex import BadOsRegex
+from garrison.core.errors import RuleError
+from garrison.core.osregex import BadOsRegex
 
 MAX_PATTERN_BYTES = 1_023
 MAX_ORDER_WORDS = 256

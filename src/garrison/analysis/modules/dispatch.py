@@ -25,7 +25,7 @@ from garrison.analysis.modules import (
 from garrison.analysis.modules.assessment_results import FormerStates, Results
 from garrison.analysis.modules.module_json import NoEvent, member, read_object
 from garrison.analysis.program import DecoderNode
-from garrison.ground.log import printable
+from garrison.core.log import printable
 
 MAX_KNOWN = 200_000
 """Remembered rootcheck texts. Halved: large fleets raise old alerts again; doubled: twice the memory."""

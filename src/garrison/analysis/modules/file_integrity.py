@@ -27,7 +27,7 @@ from garrison.analysis.modules.module_json import (
     text,
     texts,
 )
-from garrison.ground.log import FOREIGN_BYTES, printable
+from garrison.core.log import FOREIGN_BYTES, printable
 
 MAX_PATH_BYTES = 756
 """Length of a path in the log, fixed by the specification; longer ones lose their middle."""

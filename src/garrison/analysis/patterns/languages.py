@@ -16,7 +16,7 @@ from garrison.analysis.patterns.pattern import Pattern as Pattern
 from garrison.analysis.patterns.pcre2_literals import listed_words
 from garrison.analysis.patterns.pcre2_pattern import Pcre2Pattern as Pcre2Pattern
 from garrison.analysis.patterns.regex_pattern import RegexPattern as RegexPattern
-from garrison.ground.osregex import OsRegexMatch as Found
+from garrison.core.osregex import OsRegexMatch as Found
 
 
 class MatchPattern(Pattern):

@@ -19,7 +19,7 @@ import re
 from dataclasses import dataclass
 from functools import cache
 
-from garrison.ground.osregex import (
+from garrison.core.osregex import (
     ALL,
     ONE,
     PAREN,

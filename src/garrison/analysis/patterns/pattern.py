@@ -9,7 +9,7 @@ Source: spec/analysis.md 5; spec/analysis-1-decoding.md 3.
 
 from __future__ import annotations
 
-from garrison.ground.osregex import OsRegexMatch
+from garrison.core.osregex import OsRegexMatch
 
 OSMATCH, OSREGEX, PCRE2, STRING = "osmatch", "osregex", "pcre2", "string"
 

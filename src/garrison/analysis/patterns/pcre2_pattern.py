@@ -17,7 +17,7 @@ from garrison.analysis.patterns.pcre2_literals import required_literals
 from garrison.analysis.patterns.pcre2_matcher import Match, Matcher
 from garrison.analysis.patterns.regex_pattern import LOWER_CASE
 from garrison.analysis.patterns.work_limit import WORK_LIMIT
-from garrison.ground.osregex import BadOsRegex, OsRegexMatch, SearchGivenUp
+from garrison.core.osregex import BadOsRegex, OsRegexMatch, SearchGivenUp
 
 MAX_SCANNED_AT_A_PLACE = 1_000_000_000
 """Estimated bytes that PCRE2 may read from one start position. Halved: matches are missed; doubled: one log costs

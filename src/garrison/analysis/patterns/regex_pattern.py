@@ -20,8 +20,8 @@ from garrison.analysis.patterns.osregex_translation import (
 )
 from garrison.analysis.patterns.pattern import OSREGEX, Pattern
 from garrison.analysis.patterns.work_limit import WORK_LIMIT
-from garrison.ground import osregex
-from garrison.ground.osregex import OsRegexAlternative, OsRegexMatch, SearchGivenUp
+from garrison.core import osregex
+from garrison.core.osregex import OsRegexAlternative, OsRegexMatch, SearchGivenUp
 
 DecodeAttempt = Callable[[bytes, int], re.Match[bytes] | None]
 Begin = Callable[[bytes], re.Match[bytes] | None]

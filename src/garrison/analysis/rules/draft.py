@@ -15,7 +15,7 @@ from garrison.analysis.rules import conditions
 from garrison.analysis.rules.mitre import MitreBlocks
 from garrison.analysis.rules.text import RuleText
 from garrison.analysis.syntax import Spot
-from garrison.ground.osregex import BadOsRegex
+from garrison.core.osregex import BadOsRegex
 
 PATTERNS = (
     "match regex program_name hostname id url status action protocol system_name data extra_data location srcport "

@@ -17,7 +17,7 @@ from garrison.analysis.rules.draft import RuleDraft, finish
 from garrison.analysis.rules.options import read_option
 from garrison.analysis.rules.text import RuleText, definition_of
 from garrison.analysis.syntax import RuleElementNode, read_elements
-from garrison.ground.errors import RuleError
+from garrison.core.errors import RuleError
 
 MAX_ID_DIGITS = 6
 MAX_LEVEL = 16

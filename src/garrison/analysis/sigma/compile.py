@@ -12,7 +12,7 @@ from garrison.analysis.sigma.model import ConvertedRule, CorrelationLogic, Formu
 from garrison.analysis.sigma.program import SigmaProgram, SourceRules
 from garrison.analysis.sigma.sources import DECODER_SOURCE, is_known_source, readers_of
 from garrison.analysis.source import SourceFile, Thresholds
-from garrison.ground.errors import Fault
+from garrison.core.errors import Fault
 
 
 def compile_sigma(files: tuple[SourceFile, ...], thresholds: Thresholds, *, filters: bool) -> SigmaProgram:

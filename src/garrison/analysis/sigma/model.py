@@ -15,8 +15,8 @@ from typing import Annotated, Literal
 import msgspec
 
 from garrison.analysis.source import SourceFile
-from garrison.ground.errors import Fault
-from garrison.ground.log import printable
+from garrison.core.errors import Fault
+from garrison.core.log import printable
 
 SET_SUFFIX = ".sigma.jsonl"
 LAST_ID = 999_999

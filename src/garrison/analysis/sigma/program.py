@@ -10,7 +10,7 @@ from garrison.analysis.sigma.conditions import RecordTest
 from garrison.analysis.sigma.index import DemandIndex
 from garrison.analysis.sigma.model import CorrelationLogic
 from garrison.analysis.sigma.record import RecordReader
-from garrison.ground.errors import Fault
+from garrison.core.errors import Fault
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

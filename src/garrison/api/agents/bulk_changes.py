@@ -8,9 +8,9 @@ from contextlib import asynccontextmanager
 from garrison.api.agents.items import AgentRow
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.cluster.journal.changes import Kind, of_agents
-from garrison.ground.batches import batched
-from garrison.ground.tasks import run_all
+from garrison.cluster.audit.changes import Kind, of_agents
+from garrison.core.batches import batched
+from garrison.core.tasks import run_all
 
 MAX_AT_ONCE = 50
 """Agents changed in parallel. Half of it takes nearly twice as long for many agents; twice as many delay the engine's

@@ -17,9 +17,9 @@ from garrison.api.http.errors import failure, malformed
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.api.security.rights import Facts
-from garrison.cluster.questions.agents import AddAgent, RemoveAgent
-from garrison.cluster.questions.groups import AssignGroup, UnassignGroup
-from garrison.ground.errors import Refused
+from garrison.cluster.rpc.agents import AddAgent, RemoveAgent
+from garrison.cluster.rpc.groups import AssignGroup, UnassignGroup
+from garrison.core.errors import Refused
 from garrison.query.evaluator import item_test
 from garrison.query.syntax import DATABASE_LIST
 

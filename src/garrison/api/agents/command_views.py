@@ -20,9 +20,9 @@ from garrison.api.http.formats import moment
 from garrison.api.http.routes import Call
 from garrison.api.nodes.statistics import DAEMONS, agent_metrics
 from garrison.api.ports import Api
-from garrison.api.questions import ShowDaemonFigures, ShowLiveConfiguration
-from garrison.cluster.journal.entries import ORDER_KINDS, response_of
-from garrison.cluster.questions.agents import (
+from garrison.api.rpc import ShowDaemonFigures, ShowLiveConfiguration
+from garrison.cluster.audit.entries import ORDER_KINDS, response_of
+from garrison.cluster.rpc.agents import (
     AskAgent,
     OrderResponse,
     OrderToAgents,
@@ -32,8 +32,8 @@ from garrison.cluster.questions.agents import (
     ShowAgentTraffic,
 )
 from garrison.config.settings import shown_json
-from garrison.ground.batches import batched
-from garrison.ground.errors import FabricError, Refused
+from garrison.core.batches import batched
+from garrison.core.errors import FabricError, Refused
 from garrison.query.checks import version_of
 
 Answer = dict[str, Any]

@@ -7,7 +7,7 @@ from typing import Any
 
 from garrison.api.http import envelope
 from garrison.api.ports import Api
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 Answer = dict[str, Any]
 

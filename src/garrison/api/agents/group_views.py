@@ -17,11 +17,11 @@ from garrison.api.http.listing import list_page, shape_of
 from garrison.api.http.parameters import list_options
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.cluster.questions.groups import AddGroup, RemoveGroup
+from garrison.cluster.rpc.groups import AddGroup, RemoveGroup
 from garrison.config.agent_conf import ForbiddenCommands, check
 from garrison.config.xml import decode_xml
 from garrison.config.xml_json import agent_blocks, masked
-from garrison.ground.errors import ConfigError, Fault, Refused
+from garrison.core.errors import ConfigError, Fault, Refused
 
 Answer = dict[str, Any]
 

@@ -15,8 +15,8 @@ from garrison.api.http.envelope import without_nulls
 from garrison.api.http.formats import moment
 from garrison.api.http.listing import ListShape, ValueCache
 from garrison.api.security.rights import Facts
-from garrison.cluster.questions.agents import ReplaceAfter
-from garrison.ground import version
+from garrison.cluster.rpc.agents import ReplaceAfter
+from garrison.core import version
 from garrison.query.checks import FieldKind
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus

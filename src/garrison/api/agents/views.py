@@ -19,7 +19,7 @@ from garrison.api.http.parameters import list_options
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.api.security.rights import Facts
-from garrison.ground import version
+from garrison.core import version
 
 Answer = dict[str, Any]
 FOUND = result_texts("agents", "were returned")

@@ -20,9 +20,9 @@ from garrison.api.http.envelope import ApiReply
 from garrison.api.http.errors import ApiError
 from garrison.api.http.routes import Call
 from garrison.api.ports import AlertListener, Api
-from garrison.api.security.accounts_serve import Caller
-from garrison.search.live import LiveAlert
-from garrison.search.match import Test, agent_of, matcher
+from garrison.api.security.accounts import Caller
+from garrison.history.search.live import LiveAlert
+from garrison.history.search.match import Test, agent_of, matcher
 
 EVENTS = "text/event-stream; charset=utf-8"
 STAT_EVERY_S = 5.0

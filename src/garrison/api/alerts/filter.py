@@ -9,10 +9,10 @@ from datetime import UTC, datetime
 from garrison.api.http import formats, query
 from garrison.api.http.errors import failure
 from garrison.api.http.parameters import Parameter, Values
+from garrison.history.search.messages import MAX_DEPTH, MAX_FIELDS, AlertFilter, is_deeper
 from garrison.history.segments import Kind
 from garrison.query.checks import parse_record_query
 from garrison.query.syntax import FIELD, SEARCH, Condition
-from garrison.search.messages import MAX_DEPTH, MAX_FIELDS, AlertFilter, is_deeper
 
 MOMENT = formats.form("moment", r"[0-9]{1,9}[smhdw]?|[0-9]{4}-[0-9]{2}-[0-9]{2}[0-9T:.+\-Z ]*", 40)
 TEXT = formats.form("text", r"[^\x00]+", 1024)

@@ -11,8 +11,8 @@ from garrison.api.http.errors import failure
 from garrison.api.http.parameters import BodyMember, flag
 from garrison.api.http.routes import Body, Call, Route, route
 from garrison.api.ports import Api
-from garrison.api.questions import MAX_EVENT_BYTES, MAX_EVENTS, MAX_OTLP_BYTES, IngestEvents, IngestLogs
-from garrison.ground.errors import Refused
+from garrison.api.rpc import MAX_EVENT_BYTES, MAX_EVENTS, MAX_OTLP_BYTES, IngestEvents, IngestLogs
+from garrison.core.errors import Refused
 
 PROTOBUF = "application/x-protobuf"
 

@@ -22,7 +22,7 @@ from opentelemetry.proto.common.v1.common_pb2 import AnyValue, KeyValue
 from opentelemetry.proto.logs.v1.logs_pb2 import LogRecord
 
 from garrison.api.http.errors import failure
-from garrison.api.questions import MAX_EVENT_BYTES, MAX_OTLP_BYTES, MAX_OTLP_RECORDS
+from garrison.api.rpc import MAX_EVENT_BYTES, MAX_OTLP_BYTES, MAX_OTLP_RECORDS
 
 MAX_TEXT_BYTES = 8 * MAX_OTLP_BYTES
 """The events of one request, in which the resource repeats. Half refuses large batches of Kubernetes; twice takes more

@@ -9,9 +9,9 @@ from garrison.api.alerts import views
 from garrison.api.alerts.filter import FIELDS, FILTERS, TIMES
 from garrison.api.http.parameters import WAIT, Parameter
 from garrison.api.http.routes import RESULT, Route, route
+from garrison.history.search.export_client import FORMATS
+from garrison.history.search.messages import MAX_BUCKETS, MAX_HITS, MAX_LINES, MAX_ROWS
 from garrison.history.segments import KINDS
-from garrison.search.export_client import FORMATS
-from garrison.search.messages import MAX_BUCKETS, MAX_HITS, MAX_LINES, MAX_ROWS
 
 PAGE = (
     Parameter(name="offset", default=0, maximum=MAX_HITS, about="the first alert"),

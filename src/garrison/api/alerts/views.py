@@ -15,12 +15,11 @@ from garrison.api.http.envelope import ApiReply, result_texts
 from garrison.api.http.errors import failure
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.history.segments import Kind, time_text
-from garrison.search import export_client, merge
-from garrison.search.cluster_client import ClusterSearch, deletions_of, down_text
-from garrison.search.lines import alert_of
-from garrison.search.merge import MergedAlert
-from garrison.search.messages import (
+from garrison.history.search import export_client, merge
+from garrison.history.search.cluster_client import ClusterSearch, deletions_of, down_text
+from garrison.history.search.lines import alert_of
+from garrison.history.search.merge import MergedAlert
+from garrison.history.search.messages import (
     MAX_HITS,
     AlertFilter,
     CountAlerts,
@@ -28,6 +27,7 @@ from garrison.search.messages import (
     CountedValues,
     CountValues,
 )
+from garrison.history.segments import Kind, time_text
 
 MAX_NAMED = 10
 """Rules and agents in a summary. Half of it hides more of the frequent ones; twice as many make the answer longer."""

@@ -11,20 +11,20 @@ from garrison.analysis.compile import compile_program
 from garrison.analysis.parsed_files import PARSED
 from garrison.analysis.program import Program
 from garrison.analysis.source import Source
-from garrison.api.questions import ChangeSharedFile, RunLogTest
+from garrison.api.rpc import ChangeSharedFile, RunLogTest
 from garrison.api.ruleset.items import malformed_line
 from garrison.cluster import roles as membership
+from garrison.cluster.audit.commands import JournalCommands
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.journal.commands import JournalCommands
-from garrison.fabric.dispatcher import handler
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground.errors import Fault, PeerError, Refused, RuleError
-from garrison.ground.garbage import no_collection
-from garrison.ground.log import printable
-from garrison.ground.questions import A, Acknowledged, Question, encode
+from garrison.coordination.dispatcher import handler
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.core.errors import Fault, PeerError, Refused, RuleError
+from garrison.core.garbage import no_collection
+from garrison.core.log import printable
+from garrison.core.rpc import A, Acknowledged, Question, encode
+from garrison.filesync.manifest import kind_of
 from garrison.pipeline.logtest import BadRequest, Process, read_request
 from garrison.pipeline.logtest_server import LogTestServer
-from garrison.shared.manifest import kind_of
 
 CHANGEABLE = frozenset({"groups", "rules", "decoders", "lists"})
 

@@ -9,13 +9,13 @@ from typing import Any
 from garrison.analysis.source import Source
 from garrison.api.http.settings import ApiSettings
 from garrison.api.nodes.statistics import NodeHours
-from garrison.api.questions import ItemList, MetricFigures
-from garrison.cluster.questions.nodes import OwnStatus, ReloadOutcome
+from garrison.api.rpc import ItemList, MetricFigures
+from garrison.cluster.rpc.nodes import OwnStatus, ReloadOutcome
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
-from garrison.ground.clock import Clock
+from garrison.core.clock import Clock
+from garrison.filesync.sync import SharedFiles
 from garrison.pipeline.logtest_server import LogTestServer
-from garrison.shared.sync import SharedFiles
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

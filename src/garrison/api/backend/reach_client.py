@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
-from garrison.api.questions import Reachability
-from garrison.ground.connect import open_stream, resolve
+from garrison.api.rpc import Reachability
+from garrison.core.connect import open_stream, resolve
 
 WITHIN_S = 2.0
 """Halving it calls slow but good lines silent; doubling it delays the answer for addresses that drop packets."""

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from html import escape
 from textwrap import indent
 
-from garrison.ground.version import PROTOCOL
+from garrison.core.version import PROTOCOL
 
 FILE = "compose.yaml"
 KEYS = "/var/ossec/etc/client.keys"

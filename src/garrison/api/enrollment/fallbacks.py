@@ -10,7 +10,7 @@ import ipaddress
 from collections.abc import Sequence
 
 from garrison.config.sections.checks import is_host
-from garrison.fabric.identity.node_info import NodeInfo
+from garrison.coordination.identity.node_info import NodeInfo
 
 
 def fallbacks(nodes: Sequence[NodeInfo], first: str, port: int) -> tuple[str, ...]:

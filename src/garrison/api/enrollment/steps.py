@@ -14,7 +14,7 @@ from dataclasses import dataclass
 
 from garrison.api.enrollment import container_steps as container
 from garrison.api.enrollment.shell import posix, powershell, program, properties
-from garrison.ground.version import PROTOCOL
+from garrison.core.version import PROTOCOL
 
 SYSTEMS = ("deb", "rpm", "macos", "windows", "container")
 WAYS = ("package", "garrison", "key")

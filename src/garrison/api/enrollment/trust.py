@@ -12,8 +12,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from garrison.api.enrollment.fallbacks import plain
-from garrison.api.questions import CertificateCheck
-from garrison.fabric.identity.node_info import NodeInfo
+from garrison.api.rpc import CertificateCheck
+from garrison.coordination.identity.node_info import NodeInfo
 
 MAX_TEXT = 1 << 16
 """Length of a node's certificates. Halving it refuses more long chains; doubling it allows longer commands."""

@@ -16,9 +16,9 @@ from garrison.api.http.errors import failure
 from garrison.api.http.routes import Call
 from garrison.api.nodes.cluster_views import demand_on_all_nodes
 from garrison.api.ports import Api
-from garrison.api.questions import CheckCertificate, EnrollmentAccess, ReachAddress, ShowEnrollment
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground.questions import plain
+from garrison.api.rpc import CheckCertificate, EnrollmentAccess, ReachAddress, ShowEnrollment
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.core.rpc import plain
 from garrison.registry.model import Agent
 
 Answer = dict[str, Any]

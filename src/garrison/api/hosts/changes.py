@@ -12,7 +12,7 @@ from itertools import zip_longest
 from typing import NamedTuple
 
 from garrison.api.hosts.kinds import HostKind, is_shared
-from garrison.ground.questions import Document
+from garrison.core.rpc import Document
 from garrison.hosts.schema import SECOND
 
 MAX_REPLACEMENT_S = 900

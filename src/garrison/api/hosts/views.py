@@ -22,7 +22,7 @@ from garrison.api.hosts.arguments import (
     start_in,
     time_parameter,
 )
-from garrison.api.hosts.changes_load import (
+from garrison.api.hosts.changes_reader import (
     enrollment_changes,
     enrollment_differences,
     host_changes,
@@ -30,9 +30,9 @@ from garrison.api.hosts.changes_load import (
     time_differences,
 )
 from garrison.api.hosts.kinds import INVENTORY_READ, KINDS, SINCE, HostKind
-from garrison.api.hosts.pages_load import row_page, value_page
-from garrison.api.hosts.past_load import HostPast, HostState
-from garrison.api.hosts.rows_load import SelectedRows, apply_match, demand_kept
+from garrison.api.hosts.pages import row_page, value_page
+from garrison.api.hosts.past import HostPast, HostState
+from garrison.api.hosts.rows import SelectedRows, apply_match, demand_kept
 from garrison.api.hosts.selection import RowSelection
 from garrison.api.http import envelope, formats
 from garrison.api.http.envelope import Failures, result_texts
@@ -41,8 +41,8 @@ from garrison.api.http.listing import ListOptions, ListPage
 from garrison.api.http.parameters import LIMIT, OFFSET, SEARCH, Parameter, list_options, listing
 from garrison.api.http.routes import Call, Route, route
 from garrison.api.ports import Api
-from garrison.ground.questions import Document
-from garrison.hosts.reader_load import HostReader
+from garrison.core.rpc import Document
+from garrison.hosts.reader import HostReader
 from garrison.hosts.schema import END_OF_TIME, SECOND, moment_of
 
 RECENT_S = 3600

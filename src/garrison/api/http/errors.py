@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from garrison.api.http.codes import CODES, REGISTRY_CODES, REMEDIATIONS, TITLES
-from garrison.ground.errors import EngineAway, EngineLost, FabricError, GarrisonError, Refused, StoreError
-from garrison.hosts.reader_load import StoreUnderRepair
+from garrison.core.errors import EngineAway, EngineLost, FabricError, GarrisonError, Refused, StoreError
+from garrison.hosts.reader import StoreUnderRepair
 
 MAX_DETAIL = 1000
 """Halving it cuts off more lists of faults; doubling it makes error answers longer."""

@@ -10,13 +10,13 @@ from starlette.requests import Request
 from starlette.types import Receive, Scope, Send
 
 from garrison.api.http import envelope
-from garrison.api.http.application_serve import Application
+from garrison.api.http.application import Application
 from garrison.api.http.errors import ApiError
 from garrison.api.http.request import RequestHead
 from garrison.api.http.settings import ApiSettings
-from garrison.api.http.settings_load import tls_context
-from garrison.ground.clock import Clock
-from garrison.ground.tasks import Stop
+from garrison.api.http.settings_reader import tls_context
+from garrison.core.clock import Clock
+from garrison.core.tasks import Stop
 from garrison.web import request as web_request
 from garrison.web.port import HttpPort
 from garrison.web.response import response_of, send_within

@@ -12,7 +12,7 @@ from typing import Any
 from garrison.api.http.codes import TITLES
 from garrison.api.http.parameters import BodyMember, Parameter
 from garrison.api.http.routes import JSON, RESULT, Body, Route
-from garrison.ground import version
+from garrison.core import version
 
 Tree = dict[str, Any]
 

@@ -14,7 +14,7 @@ from urllib.parse import parse_qsl
 from garrison.api.http.errors import ApiError, failure, malformed
 from garrison.api.http.parameters import parsed_body
 from garrison.api.http.routes import JSON, OCTETS, Route
-from garrison.api.security.accounts_serve import unauthorized
+from garrison.api.security.accounts import unauthorized
 
 MAX_QUERY_FIELDS = 64
 """Half of it refuses calls with many filters; twice as many take twice the time to parse."""

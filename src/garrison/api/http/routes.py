@@ -11,7 +11,7 @@ from urllib.parse import unquote_to_bytes
 from garrison.api.http.envelope import ApiReply
 from garrison.api.http.parameters import PRETTY, WAIT, BodyMember, Parameter, Values
 from garrison.api.ports import Api
-from garrison.api.security.accounts_serve import Caller
+from garrison.api.security.accounts import Caller
 from garrison.api.security.rights import Rights
 
 JSON, OCTETS, XML = "application/json", "application/octet-stream", "application/xml"
@@ -45,7 +45,7 @@ class Call:
     """The caller's token. Long answers check whether it is still valid."""
 
     precondition: tuple[str, ...] = ()
-    """The required content of the file that an upload replaces: see `shared.precondition`."""
+    """The required content of the file that an upload replaces: see `filesync.precondition`."""
 
     @property
     def rights(self) -> Rights:

@@ -12,8 +12,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from garrison.ground import version
-from garrison.ground.errors import ConfigError, Fault
+from garrison.core import version
+from garrison.core.errors import ConfigError, Fault
 
 LENIENT = ("unknown-query", "list-repr", "ar-all")
 _FILE = re.compile(r"[\w\-.]{1,128}", re.ASCII)

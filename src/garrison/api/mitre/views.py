@@ -8,9 +8,9 @@ from garrison.api.http import envelope, formats
 from garrison.api.http.listing import ListShape, list_page
 from garrison.api.http.parameters import Parameter, list_options, listing
 from garrison.api.http.routes import Call, Route, route
-from garrison.api.mitre.catalog_load import attack_catalog
+from garrison.api.mitre.catalog import attack_catalog
 from garrison.api.ports import Api
-from garrison.ground.questions import Document
+from garrison.core.rpc import Document
 from garrison.query.checks import FieldKind
 
 _REFERENCE = "id source external_id url description"

@@ -9,7 +9,7 @@ from garrison.api.http import formats
 from garrison.api.http.parameters import Parameter, flag, listing
 from garrison.api.http.routes import Route, route
 from garrison.api.nodes import cluster_views as views
-from garrison.cluster.journal.changes import MAX_KEPT, Kind
+from garrison.cluster.audit.changes import MAX_KEPT, Kind
 from garrison.cluster.status.history import MAX_MINUTES
 
 READ, WRITE = "cluster:read", "cluster:restart"

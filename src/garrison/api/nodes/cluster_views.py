@@ -16,13 +16,13 @@ from garrison.api.http.parameters import list_options
 from garrison.api.http.routes import Call, Handler
 from garrison.api.nodes.node_views import question_of
 from garrison.api.ports import Api
-from garrison.cluster.questions.configuration import (
+from garrison.cluster.rpc.configuration import (
     CompareFile,
     CompareVersions,
     ListConfigVersions,
     ShowDrift,
 )
-from garrison.cluster.questions.failover import (
+from garrison.cluster.rpc.failover import (
     DrainNode,
     PromoteNode,
     Rebalance,
@@ -30,12 +30,12 @@ from garrison.cluster.questions.failover import (
     StepDown,
     UndrainNode,
 )
-from garrison.cluster.questions.status import ListChanges, ShowClusterStatus, ShowMinutes
+from garrison.cluster.rpc.status import ListChanges, ShowClusterStatus, ShowMinutes
 from garrison.config.settings import without_secrets
-from garrison.ground.errors import Refused
-from garrison.ground.questions import TABLE, A, Question, plain
-from garrison.outputs.questions import ResendDeadLetters, SendTestAlert
-from garrison.shared.manifest import kind_of
+from garrison.core.errors import Refused
+from garrison.core.rpc import TABLE, A, Question, plain
+from garrison.filesync.manifest import kind_of
+from garrison.outputs.rpc import ResendDeadLetters, SendTestAlert
 
 Answer = dict[str, Any]
 

@@ -19,7 +19,7 @@ from prometheus_client import generate_latest
 from prometheus_client.core import HistogramMetricFamily
 
 from garrison.alerts.tally import BOUNDS_S
-from garrison.api.questions import MetricFigures
+from garrison.api.rpc import MetricFigures
 from garrison.cluster.status.report import OutputStatus
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"

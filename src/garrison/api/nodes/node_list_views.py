@@ -12,7 +12,7 @@ from garrison.api.http.parameters import list_options
 from garrison.api.http.routes import Call, Handler
 from garrison.api.nodes.node_views import Answer, node_facts, reload_item
 from garrison.api.ports import Api
-from garrison.api.questions import (
+from garrison.api.rpc import (
     DigestRuleset,
     ReloadManager,
     RestartManager,
@@ -20,10 +20,10 @@ from garrison.api.questions import (
     ShowLiveConfiguration,
     ValidateConfiguration,
 )
-from garrison.cluster.questions.nodes import NodeHealth, ShowHealth, SyncPeriod
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground.errors import FabricError
-from garrison.ground.questions import A, Question
+from garrison.cluster.rpc.nodes import NodeHealth, ShowHealth, SyncPeriod
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.core.errors import FabricError
+from garrison.core.rpc import A, Question
 
 NODES = result_texts("nodes", "were returned")
 

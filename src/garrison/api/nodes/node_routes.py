@@ -11,7 +11,7 @@ from garrison.api.nodes import node_views as views
 from garrison.api.nodes.node_views import ask_node, ask_this_node
 from garrison.api.nodes.sections import SECTIONS
 from garrison.api.nodes.statistics import DAEMONS
-from garrison.api.questions import (
+from garrison.api.rpc import (
     DescribeManager,
     ItemList,
     ListDaemons,
@@ -26,7 +26,7 @@ from garrison.api.questions import (
     SummarizeLog,
     ValidateConfiguration,
 )
-from garrison.ground.questions import Question
+from garrison.core.rpc import Question
 
 NODES = Parameter(name="nodes_list", form=formats.NAMES, is_list=True, default=(), about="only these nodes")
 SECTION = Parameter(name="section", choices=SECTIONS)

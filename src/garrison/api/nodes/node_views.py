@@ -12,7 +12,7 @@ from garrison.api.http.errors import ApiError, translated
 from garrison.api.http.routes import Call, Handler
 from garrison.api.nodes import log_lines
 from garrison.api.ports import Api
-from garrison.api.questions import (
+from garrison.api.rpc import (
     ConfigurationItems,
     ItemList,
     LogItems,
@@ -25,9 +25,9 @@ from garrison.api.questions import (
 from garrison.api.security.rights import Facts
 from garrison.config.protected import refused_commands
 from garrison.config.xml import decode_xml
-from garrison.ground import version
-from garrison.ground.errors import ConfigError, FabricError, Fault, GarrisonError, Refused
-from garrison.ground.questions import A, Question, read_question
+from garrison.core import version
+from garrison.core.errors import ConfigError, FabricError, Fault, GarrisonError, Refused
+from garrison.core.rpc import A, Question, read_question
 
 Answer = dict[str, Any]
 

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from typing import Any
 
-from garrison.channel.ports import AgentTraffic
-from garrison.cluster.questions.nodes import OwnStatus
+from garrison.cluster.rpc.nodes import OwnStatus
+from garrison.ingest.ports import AgentTraffic
 
 MAX_HOURS = 24 * 15
 """Half of it leaves one day of each name for the weekly means; twice as many cost little memory but mix in old

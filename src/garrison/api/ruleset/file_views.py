@@ -14,8 +14,8 @@ from garrison.api.ports import Api
 from garrison.api.ruleset import items
 from garrison.api.ruleset.items import RulesetFile
 from garrison.api.ruleset.views import LISTS, Answer, FileFamily
-from garrison.ground.errors import FabricError, GarrisonError
-from garrison.shared.precondition import CHANGED
+from garrison.core.errors import FabricError, GarrisonError
+from garrison.filesync.precondition import CHANGED
 
 
 async def _file(call: Call, api: Api, family: FileFamily, folder: str | None) -> RulesetFile | None:

@@ -17,7 +17,7 @@ from garrison.analysis.sigma.model import decode_set
 from garrison.analysis.source import SourceFile
 from garrison.analysis.starter import is_starter, moved_ids
 from garrison.analysis.syntax import RuleElementNode, read_elements
-from garrison.ground.errors import RuleError
+from garrison.core.errors import RuleError
 
 Item = dict[str, Any]
 

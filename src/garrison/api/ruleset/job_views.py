@@ -12,12 +12,26 @@ from garrison.api.http.errors import failure
 from garrison.api.http.parameters import BodyMember, Parameter, file_content
 from garrison.api.http.routes import Body, Call, Route, route
 from garrison.api.ports import Api
-from garrison.ground.errors import Refused, RuleError
-from garrison.ground.questions import A, Question, plain
-from garrison.rehearsal.indicators import read_indicators
-from garrison.rehearsal.orders import MAX_INDICATORS, HuntTask, JobRequest, JobTask, QuietTask, RehearsalTask
-from garrison.rehearsal.period import ReplayPeriod
-from garrison.rehearsal.questions import UNKNOWN_JOB, ListJobs, SendRequestPiece, ShowJob, StartJob, pieces_of
+from garrison.core.errors import Refused, RuleError
+from garrison.core.rpc import A, Question, plain
+from garrison.history.rehearsal.indicators import read_indicators
+from garrison.history.rehearsal.orders import (
+    MAX_INDICATORS,
+    HuntTask,
+    JobRequest,
+    JobTask,
+    QuietTask,
+    RehearsalTask,
+)
+from garrison.history.rehearsal.period import ReplayPeriod
+from garrison.history.rehearsal.rpc import (
+    UNKNOWN_JOB,
+    ListJobs,
+    SendRequestPiece,
+    ShowJob,
+    StartJob,
+    pieces_of,
+)
 
 JOB = Parameter(name="job", form=formats.form("job", r"[0-9a-f]{16}", 16), required=True)
 PERIOD = (

@@ -9,7 +9,7 @@ from garrison.api.http import envelope
 from garrison.api.http.errors import failure
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.api.questions import RunLogTest
+from garrison.api.rpc import RunLogTest
 from garrison.api.ruleset.items import Item
 from garrison.api.ruleset.views import Answer
 

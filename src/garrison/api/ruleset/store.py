@@ -13,8 +13,8 @@ from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.api.ruleset import items
 from garrison.api.ruleset.items import Item, RulesetFile
 from garrison.config.model import FolderConfig, RulesetConfig
-from garrison.ground.errors import StoreError
-from garrison.shared.local_store import LocalStore
+from garrison.core.errors import StoreError
+from garrison.filesync.local_store import LocalStore
 
 Kind = Literal["rules", "decoders", "lists"]
 

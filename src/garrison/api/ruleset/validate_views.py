@@ -13,7 +13,7 @@ from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.api.ruleset.items import malformed_line
 from garrison.api.ruleset.logtest_views import explained_result, logtest_data, logtest_parameters
-from garrison.ground.errors import Fault
+from garrison.core.errors import Fault
 
 RIGHTS = {
     "agent.conf": "group:update_config",

@@ -12,7 +12,7 @@ from garrison.api.http.listing import list_page, shape_of
 from garrison.api.http.parameters import list_options
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.shared.manifest import kind_of
+from garrison.filesync.manifest import kind_of
 
 RESOURCES = {"rules": "rule:file", "decoders": "decoder:file", "lists": "list:file"}
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from garrison.api.security.model import KINDS, Security
 from garrison.api.security.rights_table import RESERVED_BELOW
-from garrison.cluster.questions.recovery import ImportedUsers
+from garrison.cluster.rpc.recovery import ImportedUsers
 
 
 def import_users(present: Security, saved: Security, *, is_replacing: bool) -> tuple[Security, ImportedUsers]:

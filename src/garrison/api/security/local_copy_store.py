@@ -1,6 +1,6 @@
 """The local copy of the API's security data, in files that only their owner can read (mode 0600).
 
-security.json          {"revision": n, "table": "...", "document": "..."}; `table` as in `fabric.table_id`
+security.json          {"revision": n, "table": "...", "document": "..."}; `table` as in `coordination.table_id`
 private_key.pem        the key of the tokens; public_key.pem is for other programs
 first-passwords.txt    the passwords of a new cluster's first users
 """
@@ -16,9 +16,9 @@ from typing import Any
 
 from garrison.api.security.model import Security, decode_security, encode_security
 from garrison.api.security.token import KeyPair
-from garrison.fabric.table_id import TableCopy, decode_table_id, encode_table_id
-from garrison.ground.errors import PeerError
-from garrison.ground.files import make_folder, write_atomic
+from garrison.coordination.table_id import TableCopy, decode_table_id, encode_table_id
+from garrison.core.errors import PeerError
+from garrison.core.files import make_folder, write_atomic
 
 log = logging.getLogger(__name__)
 

@@ -15,7 +15,7 @@ from typing import Any
 
 from garrison.api.security import context, rights_table
 from garrison.api.security.rights import Policy, Rights
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 
 MAX_BYTES = 900_000
 """Longest document. The engine takes at most 1 MiB; half of it halves the possible number of users."""

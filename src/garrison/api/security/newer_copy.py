@@ -13,9 +13,9 @@ from dataclasses import dataclass
 import msgspec
 
 from garrison.api.security.model import Security, User
-from garrison.fabric.table_id import TableCopy
-from garrison.ground.errors import PeerError
-from garrison.ground.questions import decode
+from garrison.coordination.table_id import TableCopy
+from garrison.core.errors import PeerError
+from garrison.core.rpc import decode
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

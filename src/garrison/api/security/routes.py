@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any, Literal
 
 from garrison.api.http import formats
-from garrison.api.http.application_serve import LOG_IN, MAX_CONTEXT_BYTES, RUN_AS
+from garrison.api.http.application import LOG_IN, MAX_CONTEXT_BYTES, RUN_AS
 from garrison.api.http.parameters import BodyMember, Parameter, flag, listing
 from garrison.api.http.routes import RESULT, TEXT, Body, Call, Route, route
 from garrison.api.ports import Api

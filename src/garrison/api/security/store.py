@@ -9,7 +9,7 @@ another key therefore knows that the engine lost its data. It keeps its copy unt
 or adds the digest of its key to `replaces`.
 
 A node with the same key may have a newer copy than the one that filled the engine. `table` tells it so (see
-`fabric.table_id`), and it keeps its copy in the same way. A table that was never restored has its key's digest as its id.
+`coordination.table_id`), and it keeps its copy in the same way. A table that was never restored has its key's digest as its id.
 
 Every change is a compare-and-set of the whole document. A random mark in the document lets its author recognize the
 change when the engine's answer was lost. Each node keeps a copy on its disk (mode 0600) and uses it while the engine is
@@ -30,7 +30,7 @@ from typing import Any, TypeVar
 
 from garrison.api.http.errors import failure
 from garrison.api.http.settings import ApiSettings
-from garrison.api.http.settings_load import FOLDER
+from garrison.api.http.settings_reader import FOLDER
 from garrison.api.security import passwords, rights_table
 from garrison.api.security.importing import import_users
 from garrison.api.security.local_copy_store import SecurityCopy
@@ -44,11 +44,11 @@ from garrison.api.security.model import (
 )
 from garrison.api.security.newer_copy import NewerCopy, decode_newer_copy, encode_newer_copy, newer_copy_of
 from garrison.api.security.token import KeyPair, new_key_pair
-from garrison.cluster.questions.recovery import ImportedUsers
 from garrison.cluster.recovery.stores import NEWER_USERS_KEY
+from garrison.cluster.rpc.recovery import ImportedUsers
 from garrison.config.home import Home
-from garrison.fabric.link import Bucket, BucketEntry, BucketWrite, CaughtUp, ClusterLink
-from garrison.fabric.table_id import (
+from garrison.coordination.link import Bucket, BucketEntry, BucketWrite, CaughtUp, ClusterLink
+from garrison.coordination.table_id import (
     TableCopy,
     TableId,
     encode_table_id,
@@ -56,9 +56,9 @@ from garrison.fabric.table_id import (
     renewed,
     stored_table_id,
 )
-from garrison.ground.clock import Clock
-from garrison.ground.entropy import Entropy
-from garrison.ground.errors import (
+from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
+from garrison.core.errors import (
     Conflict,
     EngineAway,
     EngineLost,
@@ -69,8 +69,8 @@ from garrison.ground.errors import (
     StoreError,
     WrongRevision,
 )
-from garrison.ground.limits.rate import RateLimit
-from garrison.ground.tasks import Stop, TaskSet, follow, keep_running, pause
+from garrison.core.limits.rate import RateLimit
+from garrison.core.tasks import Stop, TaskSet, follow, keep_running, pause
 
 log = logging.getLogger(__name__)
 

@@ -14,7 +14,7 @@ import jwt
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 
 ISSUER, AUDIENCE, ALGORITHM = "wazuh", "Wazuh API REST", "ES512"
 MAX_TOKEN_CHARS = 8192

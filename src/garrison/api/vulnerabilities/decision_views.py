@@ -16,9 +16,9 @@ from garrison.api.http.parameters import BodyMember, Parameter, list_options, li
 from garrison.api.http.routes import JSON, Body, Call, Route, route
 from garrison.api.ports import Api
 from garrison.api.vulnerabilities.views import CVE_ID, READ, ROOT, ask_here, named
-from garrison.ground.batches import batched
-from garrison.ground.errors import PeerError
-from garrison.ground.questions import Document, convert
+from garrison.core.batches import batched
+from garrison.core.errors import PeerError
+from garrison.core.rpc import Document, convert
 from garrison.vulnerabilities.decisions import (
     DecisionKind,
     FindingDecision,
@@ -26,7 +26,7 @@ from garrison.vulnerabilities.decisions import (
     from_openvex,
     to_openvex,
 )
-from garrison.vulnerabilities.questions import ChangeDecisions, ListDecisions
+from garrison.vulnerabilities.rpc import ChangeDecisions, ListDecisions
 from garrison.vulnerabilities.verdicts.package_scope import scope_of
 
 MAX_IN_CALL = 80

@@ -12,9 +12,9 @@ from garrison.api.http.parameters import LIMIT, Parameter, list_options, listing
 from garrison.api.http.routes import Call, Route, route
 from garrison.api.ports import Api
 from garrison.api.vulnerabilities.views import READ, RETURNED, WORDS, all_findings, ask_here, host_filter
-from garrison.ground.questions import Document
+from garrison.core.rpc import Document
 from garrison.vulnerabilities.exports import former_item
-from garrison.vulnerabilities.questions import ListExposedHosts, ShowExposure, ShowFeed
+from garrison.vulnerabilities.rpc import ListExposedHosts, ShowExposure, ShowFeed
 
 _FILTERS = ("architecture", "cve", "name", "version", "type", "status", "severity")
 _SCORES = ("cvss2_score", "cvss3_score")

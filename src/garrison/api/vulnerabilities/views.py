@@ -17,11 +17,12 @@ from garrison.api.http.errors import failure
 from garrison.api.http.parameters import Parameter, flag
 from garrison.api.http.routes import Call, Route, route
 from garrison.api.ports import Api
-from garrison.ground.questions import A, Document, Question, encode, plain
+from garrison.core.rpc import A, Document, Question, encode, plain
 from garrison.hosts.schema import agent_number
 from garrison.vulnerabilities import exports
 from garrison.vulnerabilities.feeds.model import CVE
-from garrison.vulnerabilities.questions import (
+from garrison.vulnerabilities.reports import HostFinding, ReportPage
+from garrison.vulnerabilities.rpc import (
     MAX_TREND_DAYS,
     ExplainCve,
     FindingFilter,
@@ -34,7 +35,6 @@ from garrison.vulnerabilities.questions import (
     ShowFeed,
     ShowFindingTrend,
 )
-from garrison.vulnerabilities.reports import HostFinding, ReportPage
 
 ROOT = "/x/v1/vulnerabilities"
 READ = "syscollector:read"

@@ -13,15 +13,15 @@ from itertools import chain, zip_longest
 from pathlib import Path
 from statistics import median
 
-from garrison.bench.inventory.hosts_load import DAILY_MESSAGES, ROWS, ModelScan, SimilarHost
+from garrison.bench.inventory.similar_hosts import DAILY_MESSAGES, ROWS, ModelScan, SimilarHost
 from garrison.bench.result import Result
-from garrison.ground.batches import batched
-from garrison.hosts.reader_load import HostReader, read_hosts
+from garrison.core.batches import batched
+from garrison.hosts.reader import HostReader, read_hosts
 from garrison.hosts.schema import SECOND
+from garrison.hosts.store.batch import HostBatch
+from garrison.hosts.store.store import HostWriter
+from garrison.hosts.store.upkeep_store import open_store
 from garrison.hosts.tables import PACKAGES, TABLES
-from garrison.hosts.writing.batch import HostBatch
-from garrison.hosts.writing.store import HostWriter
-from garrison.hosts.writing.upkeep_store import open_store
 from garrison.wire.package_versions import rpm_key
 
 MAX_WRITTEN = 50

@@ -8,13 +8,13 @@ from collections.abc import Iterable, Sequence
 from itertools import cycle
 
 from garrison.agent.states.table import compact_json
-from garrison.bench.inventory.hosts_load import CHECKS, DAILY_MESSAGES, ModelScan, SimilarHost
+from garrison.bench.inventory.similar_hosts import CHECKS, DAILY_MESSAGES, ModelScan, SimilarHost
 from garrison.bench.load.sealing import Sealer
 from garrison.bench.options import BenchmarkTarget
-from garrison.bench.run_serve import BenchmarkRun
-from garrison.ground.connect import open_stream
-from garrison.ground.errors import Refused
-from garrison.ground.tasks import run_all
+from garrison.bench.run import BenchmarkRun
+from garrison.core.connect import open_stream
+from garrison.core.errors import Refused
+from garrison.core.tasks import run_all
 from garrison.wire import agent_message, control
 from garrison.wire.client_keys import KeyEntry, decode_key_file
 

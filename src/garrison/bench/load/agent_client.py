@@ -13,7 +13,7 @@ from enum import Enum, auto
 from typing import Protocol, cast
 
 from garrison.bench.load.sealing import Sealer
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 from garrison.wire import agent_message, control
 from garrison.wire.agent_frame import HEADER_BYTES, FrameReader
 from garrison.wire.client_keys import KeyEntry

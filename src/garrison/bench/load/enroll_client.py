@@ -19,10 +19,10 @@ from garrison.bench.load.agent_client import VERSION
 from garrison.bench.load.sealing import Sealer
 from garrison.bench.load.swarm_client import IP_BIND_ADDRESS_NO_PORT
 from garrison.bench.plan import AGENTS_PER_SOURCE
-from garrison.ground.connect import connect_first, resolve
-from garrison.ground.errors import PeerError
-from garrison.ground.log import printable
-from garrison.ground.tasks import TaskSet
+from garrison.core.connect import connect_first, resolve
+from garrison.core.errors import PeerError
+from garrison.core.log import printable
+from garrison.core.tasks import TaskSet
 from garrison.wire import agent_message, control
 from garrison.wire.agent_frame import FrameReader
 from garrison.wire.client_keys import KeyEntry

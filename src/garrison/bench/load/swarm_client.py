@@ -21,8 +21,8 @@ from garrison.bench.load.lines import LOCATION, mark_line
 from garrison.bench.load.sealing import share_of
 from garrison.bench.load.tally import LoadTally
 from garrison.bench.plan import AGENTS_PER_SOURCE, paced
-from garrison.ground.connect import connect_first, resolve
-from garrison.ground.tasks import TaskSet
+from garrison.core.connect import connect_first, resolve
+from garrison.core.tasks import TaskSet
 from garrison.wire.client_keys import KeyEntry
 
 TICK_S = 0.005

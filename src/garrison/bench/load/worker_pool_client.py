@@ -10,8 +10,8 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from garrison.bench.load.tally import LoadTally, total
-from garrison.ground.errors import GarrisonError
-from garrison.ground.processes import python_command
+from garrison.core.errors import GarrisonError
+from garrison.core.process import python_command
 
 MAX_ANSWER_BYTES = 16 * 1024 * 1024
 """Half may be too small for the histograms of a long run; twice takes more memory after a fault."""
@@ -78,7 +78,7 @@ class WorkerPool:
         """Start processes until there are `count`."""
         for _ in range(count - len(self.workers)):
             process = await asyncio.create_subprocess_exec(
-                *python_command("garrison.bench.load.swarm_serve"),
+                *python_command("garrison.bench.load.process"),
                 stdin=asyncio.subprocess.PIPE,
                 stdout=asyncio.subprocess.PIPE,
                 limit=MAX_ANSWER_BYTES,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from garrison.bench.load.tally import LoadTally
-from garrison.bench.run_serve import BenchmarkRun
+from garrison.bench.run import BenchmarkRun
 from garrison.bench.usage import memory_bytes
 
 MIN_TIMEOUT_S = 60.0

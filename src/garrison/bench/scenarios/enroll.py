@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from garrison.bench.run_serve import BenchmarkRun, Enrolled
+from garrison.bench.run import BenchmarkRun, Enrolled
 
 
 async def play(run: BenchmarkRun) -> None:

@@ -3,9 +3,9 @@ itself."""
 
 from __future__ import annotations
 
-from garrison.bench.run_serve import BenchmarkRun
+from garrison.bench.run import BenchmarkRun
 from garrison.bench.scenarios.connect import MIN_RATE_PER_S, MIN_TIMEOUT_S, connect_all
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 SHARES = (0.5, 0.9, 0.99, 1.0)
 

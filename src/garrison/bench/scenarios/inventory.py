@@ -6,26 +6,22 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from garrison.bench.run_serve import BenchmarkRun
-from garrison.ground.errors import Refused
+from garrison.bench.run import BenchmarkRun
+from garrison.core.errors import Refused
 
 HOST_BYTES = 500_000
 
 
 async def play(run: BenchmarkRun) -> None:
     """Measure both. The store needs about 3 GB of disk for 10,000 hosts, and is deleted afterwards."""
-    from garrison.bench.inventory import (
-        fleet_store,
-        hosts_client,
-        hosts_load,
-    )  # other scenarios need no scanners
+    from garrison.bench.inventory import fleet_store, hosts_client, similar_hosts
 
     agents = run.options.agents
     if shutil.disk_usage(run.folder).free < agents * HOST_BYTES:
         raise Refused(
             f"inventory: {run.folder} needs {agents * HOST_BYTES >> 20} MB free: give fewer --agents"
         )
-    scan = hosts_load.ModelScan()
+    scan = similar_hosts.ModelScan()
     run.say("hosts send their first scans, move, and stay quiet ...")
     await hosts_client.measure_managers(run, scan)
     run.say(f"a store is filled with {agents} hosts ...")

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from garrison.bench.run_serve import BenchmarkRun
-from garrison.ground.errors import Refused
+from garrison.bench.run import BenchmarkRun
+from garrison.core.errors import Refused
 
 
 async def play(run: BenchmarkRun) -> None:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from garrison.bench.run_serve import BenchmarkRun
+from garrison.bench.run import BenchmarkRun
 from garrison.bench.tools_client import run_tool
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 TOOLS = (("bin/cluster_control", "-a"), ("bin/agent_control", "-l"))
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from garrison.bench.console_client import AskPage, log_in
 from garrison.bench.console_pages import TOPICS, PageAnswer, fault_of, paths, topic_in
 from garrison.bench.histogram import Histogram
-from garrison.bench.run_serve import BenchmarkRun
+from garrison.bench.run import BenchmarkRun
 
 CONNECT_TIMEOUT_S = 900.0
 MIN_ROUND_S = 3.0

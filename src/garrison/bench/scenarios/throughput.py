@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from garrison.bench.run_serve import BenchmarkRun
+from garrison.bench.run import BenchmarkRun
 from garrison.bench.scenarios.connect import connect_all
 
 RATES = (

@@ -26,9 +26,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from garrison.ground import version
-from garrison.ground.errors import StoreError
-from garrison.shared.manifest import MAX_FILE_BYTES, kind_of
+from garrison.core import version
+from garrison.core.errors import StoreError
+from garrison.filesync.manifest import MAX_FILE_BYTES, kind_of
 
 LIST = "garrison-backup.json"
 FORMAT = 1

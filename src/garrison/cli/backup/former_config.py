@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from posixpath import normpath
 
 from garrison.config.xml import XmlElement, encode_element
-from garrison.shared.manifest import kind_of
+from garrison.filesync.manifest import kind_of
 
 STOCK_FOLDERS = {
     "ruleset/decoders": "etc/decoders",

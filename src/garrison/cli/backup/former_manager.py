@@ -12,14 +12,14 @@ from pathlib import Path
 
 from garrison.cli.backup.former_config import STOCK_FOLDERS, FormerConfig
 from garrison.config.home import Home
-from garrison.config.load import load_text
+from garrison.config.reader import load_text
 from garrison.config.xml import decode_xml
-from garrison.ground.errors import ConfigError, StoreError, error_text
+from garrison.core.errors import ConfigError, StoreError, error_text
+from garrison.filesync.local_store import LocalStore
+from garrison.filesync.manifest import kind_of
 from garrison.registry.keys_view import decode_view
 from garrison.registry.takeover_store import Takeover, keys_text
 from garrison.ruleset import FORMER_NAMES, NAMES
-from garrison.shared.local_store import LocalStore
-from garrison.shared.manifest import kind_of
 from garrison.wire.client_keys import decode_key_file
 
 

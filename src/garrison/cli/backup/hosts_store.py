@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from garrison.ground.errors import StoreError
+from garrison.core.errors import StoreError
 from garrison.hosts.schema import RESTORED, store_path
-from garrison.hosts.writing.upkeep_store import copy_store
+from garrison.hosts.store.upkeep_store import copy_store
 
 
 def save_hosts(root: Path, backup: Path) -> Path | None:

@@ -6,7 +6,7 @@ import argparse
 from pathlib import Path
 
 from garrison.analysis.compile import compile_program
-from garrison.analysis.load import load_ruleset
+from garrison.analysis.ruleset_reader import load_ruleset
 from garrison.cli.backup.former_config import FormerConfig, sections_text
 from garrison.cli.backup.former_manager import FormerManager, read_former_manager
 from garrison.cli.backup.leftovers import leftovers
@@ -15,10 +15,10 @@ from garrison.cli.backup.take_over import take_over
 from garrison.cli.terminal.output import print_error
 from garrison.cluster.control.client import NotRunning, add_home_option, find_home
 from garrison.config.home import Home
-from garrison.config.load import load_manager, load_text
 from garrison.config.parse import parse_manager
-from garrison.ground.errors import ConfigError, Refused, RuleError, StoreError
-from garrison.ground.log import printable
+from garrison.config.reader import load_manager, load_text
+from garrison.core.errors import ConfigError, Refused, RuleError, StoreError
+from garrison.core.log import printable
 
 MAX_SHOWN = 20
 """Half hides more of the faulty rules; twice pushes the summary off the screen."""

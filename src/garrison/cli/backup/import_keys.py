@@ -8,7 +8,7 @@ from pathlib import Path
 
 from garrison.cli.backup.take_over import TakeoverReport, take_agents
 from garrison.cluster.control.client import NotRunning, add_home_option, find_home
-from garrison.ground.errors import Refused, StoreError
+from garrison.core.errors import Refused, StoreError
 from garrison.registry.takeover_store import Takeover, keys_text
 
 

@@ -27,14 +27,14 @@ from garrison.cli.backup.take_over import (
     take_files,
 )
 from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home
-from garrison.cluster.questions.recovery import ImportUsers
 from garrison.cluster.recovery import stores
+from garrison.cluster.rpc.recovery import ImportUsers
 from garrison.config.home import Home
-from garrison.ground.errors import Refused, StoreError
-from garrison.ground.files import write_atomic
+from garrison.core.errors import Refused, StoreError
+from garrison.core.files import write_atomic
+from garrison.filesync.manifest import kind_of
 from garrison.hosts.schema import store_path
 from garrison.registry.takeover_store import Takeover, decode_groups, keys_text
-from garrison.shared.manifest import kind_of
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

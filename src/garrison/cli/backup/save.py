@@ -13,16 +13,16 @@ from typing import Any
 from garrison.cli.backup.archive_store import GROUPS, HISTORY, KEYS, PUSHED, USERS, write_archive
 from garrison.cli.backup.hosts_store import save_hosts
 from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home
-from garrison.cluster.questions.configuration import ListConfigVersions
-from garrison.cluster.questions.failover import ListTerms
-from garrison.cluster.questions.recovery import ExportRegistry, ExportUsers, RegistryExport
-from garrison.cluster.questions.status import ListChanges
 from garrison.cluster.recovery import stores
+from garrison.cluster.rpc.configuration import ListConfigVersions
+from garrison.cluster.rpc.failover import ListTerms
+from garrison.cluster.rpc.recovery import ExportRegistry, ExportUsers, RegistryExport
+from garrison.cluster.rpc.status import ListChanges
 from garrison.config.home import Home
-from garrison.ground.errors import Refused, StoreError
-from garrison.ground.log import printable
-from garrison.ground.questions import Question, plain
-from garrison.shared.local_store import LocalStore
+from garrison.core.errors import Refused, StoreError
+from garrison.core.log import printable
+from garrison.core.rpc import Question, plain
+from garrison.filesync.local_store import LocalStore
 
 _HISTORY: dict[str, Question[Any]] = {
     "pushed": ListConfigVersions(),

@@ -12,19 +12,19 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from garrison.cluster.control.client import NotRunning, ask
-from garrison.cluster.questions.groups import ListGroups
-from garrison.cluster.questions.nodes import ShowRole
-from garrison.cluster.questions.recovery import ImportAgents
+from garrison.cluster.rpc.groups import ListGroups
+from garrison.cluster.rpc.nodes import ShowRole
+from garrison.cluster.rpc.recovery import ImportAgents
 from garrison.config.home import Home
-from garrison.config.load import load_manager
+from garrison.config.reader import load_manager
+from garrison.core.errors import Fault, Refused, StoreError
+from garrison.core.files import write_atomic
 from garrison.enrollment.password_store import is_made_password
-from garrison.ground.errors import Fault, Refused, StoreError
-from garrison.ground.files import write_atomic
+from garrison.filesync.group_store import AR_CONF
+from garrison.filesync.manifest import is_feed_part, kind_of
+from garrison.filesync.merge import AGENT_CONF_TEMPLATE, is_group_name
 from garrison.registry.importing import plan_import
 from garrison.registry.takeover_store import Takeover, drop_takeover, stage_takeover
-from garrison.shared.group_store import AR_CONF
-from garrison.shared.manifest import is_feed_part, kind_of
-from garrison.shared.merge import AGENT_CONF_TEMPLATE, is_group_name
 from garrison.vulnerabilities.folder_store import FEED
 
 IMPORT_TIMEOUT_S = 900.0

@@ -10,7 +10,7 @@ from garrison.cli.cluster.tables import table
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.time_text import utc_text
 from garrison.cluster.control.client import print_json
-from garrison.cluster.questions.configuration import (
+from garrison.cluster.rpc.configuration import (
     CompareVersions,
     ListConfigVersions,
     PushConfig,
@@ -19,8 +19,8 @@ from garrison.cluster.questions.configuration import (
     ShowConfig,
 )
 from garrison.config.pushed import MAX_BYTES, SECTIONS
-from garrison.ground.log import printable
-from garrison.ground.questions import Question
+from garrison.core.log import printable
+from garrison.core.rpc import Question
 
 PUSH_TIMEOUT_S = 90.0
 """Every node checks the configuration before the answer. Half may give up while a node still compiles its ruleset; twice

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 
 from garrison.cli.target.options import add_target_options, find_target
-from garrison.cluster.questions.members import DismissNode
+from garrison.cluster.rpc.members import DismissNode
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

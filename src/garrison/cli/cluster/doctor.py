@@ -12,16 +12,16 @@ from garrison.cli.cluster.tables import table
 from garrison.cluster.control.client import find_home, print_json
 from garrison.cluster.network.doctor_client import examine, probe_balancer
 from garrison.cluster.network.findings import BalancerProbe, Examination, balancer_findings, findings
-from garrison.cluster.network.placement_load import placement_of
-from garrison.cluster.questions.status import ShownProblem
+from garrison.cluster.network.placement import placement_of
+from garrison.cluster.rpc.status import ShownProblem
 from garrison.cluster.status.health import exit_status
 from garrison.config.home import Home
-from garrison.config.load import load_manager
+from garrison.config.reader import load_manager
 from garrison.config.sections.checks import is_host
-from garrison.fabric.engine.probe_client import Reach
-from garrison.ground.clock import SystemClock
-from garrison.ground.entropy import SystemEntropy
-from garrison.ground.errors import GarrisonError
+from garrison.coordination.nats.probe_client import Reach
+from garrison.core.clock import SystemClock
+from garrison.core.entropy import SystemEntropy
+from garrison.core.errors import GarrisonError
 
 BROKEN = 2
 

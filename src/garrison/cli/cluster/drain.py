@@ -10,10 +10,10 @@ from garrison.cli.target.client import CommandTarget
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.confirmation import add_yes_option, confirm
 from garrison.cluster.control.client import NotRunning, print_json
-from garrison.cluster.questions.failover import DrainNode, DrainProgress, ShowDrain, UndrainNode
+from garrison.cluster.rpc.failover import DrainNode, DrainProgress, ShowDrain, UndrainNode
 from garrison.cluster.status.lost_agents import StrandedAgents
-from garrison.ground.errors import Refused
-from garrison.ground.log import printable
+from garrison.core.errors import Refused
+from garrison.core.log import printable
 
 POLL_INTERVAL_S = 0.5
 """Half asks the node twice as often for the same counts; twice shows progress and the end later."""

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cluster.control.client import print_json
 from garrison.cluster.drift.compare import Drift, SettingDifference
-from garrison.cluster.questions.configuration import ShowDrift
-from garrison.ground.errors import GarrisonError
-from garrison.ground.log import printable
+from garrison.cluster.rpc.configuration import ShowDrift
+from garrison.core.errors import GarrisonError
+from garrison.core.log import printable
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

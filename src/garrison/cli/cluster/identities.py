@@ -8,7 +8,7 @@ from garrison.cli.cluster.tables import table
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.time_text import utc_text
 from garrison.cluster.control.client import print_json
-from garrison.cluster.questions.members import ListIdentities, RevokeIdentities
+from garrison.cluster.rpc.members import ListIdentities, RevokeIdentities
 
 
 def add_list_arguments(parser: argparse.ArgumentParser) -> None:

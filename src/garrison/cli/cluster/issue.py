@@ -7,9 +7,9 @@ import sys
 from pathlib import Path
 
 from garrison.cli.target.options import add_target_options, find_target
-from garrison.cluster.questions.members import IssueIdentity
-from garrison.ground.errors import StoreError
-from garrison.ground.files import write_atomic
+from garrison.cluster.rpc.members import IssueIdentity
+from garrison.core.errors import StoreError
+from garrison.core.files import write_atomic
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

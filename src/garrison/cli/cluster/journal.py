@@ -8,10 +8,10 @@ import sys
 from garrison.cli.cluster.tables import table
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.time_text import utc_text
+from garrison.cluster.audit.changes import MAX_KEPT
 from garrison.cluster.control.client import print_json
-from garrison.cluster.journal.changes import MAX_KEPT
-from garrison.cluster.questions.status import ListChanges
-from garrison.ground.log import printable
+from garrison.cluster.rpc.status import ListChanges
+from garrison.core.log import printable
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -11,8 +11,8 @@ from garrison.cli.target.client import CommandTarget
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cluster.control.client import NotRunning
 from garrison.cluster.members.plan import MemberPlan
-from garrison.cluster.questions.members import ChangeMembers, PlanMembers, ShowMembers
-from garrison.ground.errors import Refused
+from garrison.cluster.rpc.members import ChangeMembers, PlanMembers, ShowMembers
+from garrison.core.errors import Refused
 
 POLL_INTERVAL_S = 0.5
 """Half asks the node twice as often for the same state; twice shows progress and the end later."""

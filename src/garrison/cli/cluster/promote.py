@@ -6,7 +6,7 @@ import argparse
 
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.confirmation import add_yes_option, confirm
-from garrison.cluster.questions.failover import PromoteNode
+from garrison.cluster.rpc.failover import PromoteNode
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

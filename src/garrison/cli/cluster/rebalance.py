@@ -11,9 +11,9 @@ from garrison.cli.cluster.tables import table
 from garrison.cli.target.client import CommandTarget
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cluster.control.client import NotRunning, print_json
-from garrison.cluster.questions.failover import Rebalance, RebalancePreview, RebalanceProgress, ShowRebalance
-from garrison.ground.errors import Refused
-from garrison.ground.questions import plain
+from garrison.cluster.rpc.failover import Rebalance, RebalancePreview, RebalanceProgress, ShowRebalance
+from garrison.core.errors import Refused
+from garrison.core.rpc import plain
 
 POLL_INTERVAL_S = 1.0
 """Half asks the node twice as often for the same counts; twice shows progress and the end later."""

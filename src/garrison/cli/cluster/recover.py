@@ -6,9 +6,9 @@ import argparse
 import sys
 
 from garrison.cli.target.options import add_target_options, find_target
-from garrison.cluster.questions.recovery import RecoverCluster, RecoveryOutcome
 from garrison.cluster.recovery.plan import Snapshot, is_alarmed
 from garrison.cluster.recovery.stores import not_recovered
+from garrison.cluster.rpc.recovery import RecoverCluster, RecoveryOutcome
 
 RECOVERY_TIMEOUT_S = 900.0
 """Time for the master to write all agents and files again. Half may give up on a cluster with many agents; twice makes

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 
 from garrison.cli.target.options import add_target_options, find_target
-from garrison.cluster.questions.members import RotateKey
+from garrison.cluster.rpc.members import RotateKey
 
 ROTATION_TIMEOUT_S = 180.0
 """Every node stores the new key and connects with it before the answer. Half may give up during the reconnection of a

@@ -10,8 +10,8 @@ import time
 from garrison.cli.cluster.status_text import status_text
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cluster.control.client import print_json
-from garrison.cluster.questions.status import ShowClusterStatus
-from garrison.ground.errors import GarrisonError
+from garrison.cluster.rpc.status import ShowClusterStatus
+from garrison.core.errors import GarrisonError
 
 NO_ANSWER = 3
 POLL_INTERVAL_S = 2.0

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from garrison.cli.cluster.tables import table
 from garrison.cli.time_text import utc_text
 from garrison.cluster.admission.plan import Reason
-from garrison.cluster.questions.status import ClusterStatus, ShownProblem
 from garrison.cluster.roles import quorum
+from garrison.cluster.rpc.status import ClusterStatus, ShownProblem
 from garrison.cluster.status.health import NodeView
 from garrison.cluster.status.report import NodeReport
 from garrison.history.segments import day_name

@@ -6,7 +6,7 @@ import argparse
 
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.confirmation import add_yes_option, confirm
-from garrison.cluster.questions.failover import StepDown
+from garrison.cluster.rpc.failover import StepDown
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from garrison.cluster.questions.agents import ListedAgent
-from garrison.cluster.questions.nodes import HealthReport, ListedNode, NodeHealth, SyncPeriod
+from garrison.cluster.rpc.agents import ListedAgent
+from garrison.cluster.rpc.nodes import HealthReport, ListedNode, NodeHealth, SyncPeriod
 
 USAGE = """
     cluster_control.py [-h] [-d] [-fn [FILTER_NODE ...]] [-fs [FILTER_STATUS ...]][-a | -l | -i [HEALTH]]

@@ -8,7 +8,7 @@ from garrison.cli.cluster.tables import table
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.time_text import utc_text
 from garrison.cluster.control.client import print_json
-from garrison.cluster.questions.failover import ListTerms
+from garrison.cluster.rpc.failover import ListTerms
 
 REASONS = {
     "free": "the lease was free",

@@ -11,11 +11,11 @@ from garrison.cli.target.client import CommandTarget
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import add_json_option, print_table
 from garrison.cluster.control.client import print_json
-from garrison.cluster.questions.configuration import ShowDrift
-from garrison.cluster.questions.status import ShowClusterStatus
+from garrison.cluster.rpc.configuration import ShowDrift
+from garrison.cluster.rpc.status import ShowClusterStatus
 from garrison.cluster.status.upgrade import UpgradePlan, plan_upgrade, release_of
-from garrison.ground import version
-from garrison.ground.errors import Refused
+from garrison.core import version
+from garrison.core.errors import Refused
 from garrison.wire.package_versions import rpm_key
 
 

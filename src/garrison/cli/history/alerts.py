@@ -23,12 +23,12 @@ from garrison.cli.target.client import CommandTarget, QueryValues
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import MAX_CELL_CHARS, add_json_option
 from garrison.cluster.control.client import print_json
-from garrison.ground.errors import Refused
-from garrison.ground.log import printable
-from garrison.ground.questions import Document, convert
+from garrison.core.errors import Refused
+from garrison.core.log import printable
+from garrison.core.rpc import Document, convert
+from garrison.history.rehearsal.period import DAY_S
+from garrison.history.search.messages import MAX_LINES
 from garrison.history.segments import time_text
-from garrison.rehearsal.period import DAY_S
-from garrison.search.messages import MAX_LINES
 
 POLL_INTERVAL_S = 2.0
 """Halved, every node searches twice as often; doubled, alerts show later, and fewer a second fit into a page."""

@@ -14,9 +14,9 @@ from garrison.cli.cluster.tables import table
 from garrison.cli.terminal.output import add_json_option, print_error
 from garrison.cluster.control.client import add_home_option, find_home, print_json
 from garrison.config.home import Home
-from garrison.config.load import load_manager
 from garrison.config.model import HistoryConfig
-from garrison.ground.errors import GarrisonError, Refused
+from garrison.config.reader import load_manager
+from garrison.core.errors import GarrisonError, Refused
 from garrison.history.folder_store import all_folders
 from garrison.history.import_store import import_file, importable
 from garrison.history.segments import Segment, current, time_text

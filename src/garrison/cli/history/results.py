@@ -12,12 +12,12 @@ from typing import Any
 from msgspec import Struct
 
 from garrison.api.http.parameters import Parameter
-from garrison.ground.errors import GarrisonError, Refused
-from garrison.ground.log import printable
-from garrison.ground.questions import Document
+from garrison.core.errors import GarrisonError, Refused
+from garrison.core.log import printable
+from garrison.core.rpc import Document
+from garrison.history.search.cluster_client import NodeOutcome
+from garrison.history.search.values import texts_of
 from garrison.history.segments import time_text
-from garrison.search.cluster_client import NodeOutcome
-from garrison.search.values import texts_of
 
 RECORD_COLUMNS = ("time", "node", "agent", "level", "rule", "source", "text")
 

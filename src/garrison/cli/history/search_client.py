@@ -27,16 +27,14 @@ from garrison.cli.target.client import LocalTarget
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import add_json_option, print_error, print_table
 from garrison.cluster.control.client import ask, print_json
-from garrison.ground.errors import FabricError, GarrisonError, Refused
-from garrison.ground.log import printable
-from garrison.ground.questions import convert
-from garrison.history.segments import time_text
-from garrison.search.cluster_client import ClusterSearch
-from garrison.search.cluster_serve import REPLY_WITHIN_S, ListSearchedNodes, SearchNode, result_of
-from garrison.search.export_client import FORMATS, export
-from garrison.search.lines import alert_of
-from garrison.search.merge import empty_fields, top_values
-from garrison.search.messages import (
+from garrison.core.errors import FabricError, GarrisonError, Refused
+from garrison.core.log import printable
+from garrison.core.rpc import convert
+from garrison.history.search.cluster_client import ClusterSearch
+from garrison.history.search.export_client import FORMATS, export
+from garrison.history.search.lines import alert_of
+from garrison.history.search.merge import empty_fields, top_values
+from garrison.history.search.messages import (
     MAX_LINES,
     AlertFilter,
     CountedValues,
@@ -45,6 +43,8 @@ from garrison.search.messages import (
     SearchResult,
     encode_request,
 )
+from garrison.history.search.rpc_server import REPLY_WITHIN_S, ListSearchedNodes, SearchNode, result_of
+from garrison.history.segments import time_text
 
 if TYPE_CHECKING:
     from garrison.cli.target.https_client import RemoteTarget

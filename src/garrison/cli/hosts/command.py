@@ -25,8 +25,8 @@ from garrison.cli.target.client import QueryValues
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import add_json_option, print_table
 from garrison.cluster.control.client import checked_answer, print_json
-from garrison.ground.errors import Refused
-from garrison.ground.questions import Document
+from garrison.core.errors import Refused
+from garrison.core.rpc import Document
 
 T = TypeVar("T")
 

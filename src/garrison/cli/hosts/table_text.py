@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from garrison.ground.questions import Document
+from garrison.core.rpc import Document
 
 SHOWN = {
     "os": ("os.name", "os.version", "release"),

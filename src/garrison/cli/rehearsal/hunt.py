@@ -10,10 +10,10 @@ from pathlib import Path
 
 from garrison.cli.rehearsal.job_client import add_job_options, add_samples_option, read_period, run_job
 from garrison.cli.target.options import find_target
-from garrison.ground.errors import StoreError
-from garrison.rehearsal.indicators import read_indicators
-from garrison.rehearsal.orders import HuntTask, JobRequest
-from garrison.rehearsal.questions import MAX_ORDER_BYTES
+from garrison.core.errors import StoreError
+from garrison.history.rehearsal.indicators import read_indicators
+from garrison.history.rehearsal.orders import HuntTask, JobRequest
+from garrison.history.rehearsal.rpc import MAX_ORDER_BYTES
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -19,12 +19,12 @@ from garrison.cli.target.operations import start_job
 from garrison.cli.target.options import add_target_options
 from garrison.cli.terminal.output import print_error
 from garrison.cluster.control.client import print_json
-from garrison.ground.errors import GarrisonError
-from garrison.rehearsal.hunt import HuntResult
-from garrison.rehearsal.orders import JobHeader, JobRequest
-from garrison.rehearsal.period import DAY_S, MAX_SAMPLES, ReplayPeriod
-from garrison.rehearsal.questions import JobStatus, SendRequestPiece, ShowJob, StartJob, pieces_of
-from garrison.rehearsal.silence import SilenceResult
+from garrison.core.errors import GarrisonError
+from garrison.history.rehearsal.hunt import HuntResult
+from garrison.history.rehearsal.orders import JobHeader, JobRequest
+from garrison.history.rehearsal.period import DAY_S, MAX_SAMPLES, ReplayPeriod
+from garrison.history.rehearsal.rpc import JobStatus, SendRequestPiece, ShowJob, StartJob, pieces_of
+from garrison.history.rehearsal.silence import SilenceResult
 
 NO_FINDING, FINDING, NO_ANSWER = 0, 1, 2
 ASK_EVERY_S = 0.3

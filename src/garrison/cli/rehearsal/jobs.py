@@ -12,9 +12,9 @@ from garrison.cli.rehearsal.job_client import NO_ANSWER, add_samples_option, fol
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.time_text import utc_text
 from garrison.cluster.control.client import print_json
-from garrison.ground.errors import GarrisonError
-from garrison.rehearsal.orders import JobId
-from garrison.rehearsal.questions import ListJobs
+from garrison.core.errors import GarrisonError
+from garrison.history.rehearsal.orders import JobId
+from garrison.history.rehearsal.rpc import ListJobs
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

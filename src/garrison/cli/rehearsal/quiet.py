@@ -6,7 +6,7 @@ import argparse
 
 from garrison.cli.rehearsal.job_client import add_job_options, read_period, run_job
 from garrison.cli.target.options import find_target
-from garrison.rehearsal.orders import JobRequest, QuietTask
+from garrison.history.rehearsal.orders import JobRequest, QuietTask
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -11,9 +11,9 @@ from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.cli.rehearsal.job_client import add_job_options, add_samples_option, read_period, run_job
 from garrison.cli.target.client import LocalTarget
 from garrison.cli.target.options import find_target
-from garrison.ground.errors import StoreError
-from garrison.rehearsal.orders import JobRequest, RehearsalTask
-from garrison.rehearsal.questions import MAX_ORDER_BYTES
+from garrison.core.errors import StoreError
+from garrison.history.rehearsal.orders import JobRequest, RehearsalTask
+from garrison.history.rehearsal.rpc import MAX_ORDER_BYTES
 
 SUFFIXES = (".xml", SET_SUFFIX)
 _FIRST_ELEMENT = re.compile(rb"<!--.*?(?:-->|\Z)|<(decoder|group|rule)\b", re.DOTALL)

@@ -7,11 +7,11 @@ from collections.abc import Iterator, Sequence
 
 from garrison.cli.cluster.tables import table
 from garrison.cli.time_text import utc_text
-from garrison.rehearsal.changes import ChangeSample, RehearsalResult, RuleChange
-from garrison.rehearsal.hunt import HuntResult
-from garrison.rehearsal.period import DAY_S, ReplayPeriod, SampleEvent
-from garrison.rehearsal.questions import JobStatus
-from garrison.rehearsal.silence import SilenceResult
+from garrison.history.rehearsal.changes import ChangeSample, RehearsalResult, RuleChange
+from garrison.history.rehearsal.hunt import HuntResult
+from garrison.history.rehearsal.period import DAY_S, ReplayPeriod, SampleEvent
+from garrison.history.rehearsal.rpc import JobStatus
+from garrison.history.rehearsal.silence import SilenceResult
 
 CHANGES = {
     "first": "first time",

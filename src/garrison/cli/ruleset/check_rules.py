@@ -8,13 +8,13 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from garrison.analysis.compile import compile_program
-from garrison.analysis.load import load_folder, load_ruleset
+from garrison.analysis.ruleset_reader import load_folder, load_ruleset
 from garrison.analysis.source import Source
 from garrison.cli.fault_text import source_lines, with_source_line
 from garrison.cluster.control.client import find_home
-from garrison.config.load import load_manager
 from garrison.config.model import ManagerConfig
-from garrison.ground.errors import ConfigError, Fault, RuleError
+from garrison.config.reader import load_manager
+from garrison.core.errors import ConfigError, Fault, RuleError
 from garrison.pipeline.gaps import output_problems, response_problems
 from garrison.ruleset import FOLDER
 

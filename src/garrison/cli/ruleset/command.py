@@ -22,8 +22,8 @@ from garrison.cli.ruleset.check_rules import installed_source
 from garrison.cli.ruleset.proposal import RuleProposal, UnusableSamples, propose
 from garrison.cli.terminal.output import print_error
 from garrison.cluster.control.client import find_home
-from garrison.ground.errors import ConfigError, RuleError, StoreError
-from garrison.ground.log import printable
+from garrison.core.errors import ConfigError, RuleError, StoreError
+from garrison.core.log import printable
 
 FIRST_OWN_ID = 100_000
 LAST_ID = 999_999

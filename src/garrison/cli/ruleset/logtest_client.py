@@ -12,13 +12,13 @@ import time
 from pathlib import Path
 from typing import Any, Protocol
 
-from garrison.alerts.attack_load import shown_mitre
+from garrison.alerts.attack_reader import shown_mitre
 from garrison.alerts.json_text import encode_json
 from garrison.alerts.record import Context
 from garrison.analysis.program import Program
 from garrison.config.model import RuleTestConfig
-from garrison.ground.errors import GarrisonError, error_text
-from garrison.ground.unix_path import short_socket_path
+from garrison.core.errors import GarrisonError, error_text
+from garrison.core.unix_path import short_socket_path
 from garrison.pipeline import logtest
 
 SOCKET = "queue/sockets/logtest"

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from garrison.ground.log import printable
+from garrison.core.log import printable
 
 
 def phases_text(output: Mapping[str, Any], *, alert: bool, debug: Sequence[str] | None = None) -> str:

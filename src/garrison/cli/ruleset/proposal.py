@@ -16,7 +16,7 @@ from garrison.analysis.program import Program
 from garrison.analysis.rules.options import RESERVED_FIELDS
 from garrison.cli.ruleset.cases import RuleCase, judge_logs
 from garrison.cli.ruleset.line_template import LineTemplate, escaped, find_template
-from garrison.ground.errors import GarrisonError
+from garrison.core.errors import GarrisonError
 
 MAX_FIELD_CONDITIONS = 8
 """Conditions of a rule for JSON. Halved: the deciding field may be missing; doubled: more for the author to delete."""

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from garrison.cluster.balance.proxy_conf import BalancerOptions, haproxy_conf, nginx_conf
 from garrison.cluster.control.client import NotRunning, add_home_option, ask, find_home
-from garrison.cluster.questions.nodes import ListBalancedNodes
-from garrison.ground.errors import Refused
+from garrison.cluster.rpc.nodes import ListBalancedNodes
+from garrison.core.errors import Refused
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

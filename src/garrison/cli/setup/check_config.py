@@ -13,17 +13,17 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from garrison.api.http.settings_load import api_yaml, load_command_rules, load_settings, security_yaml
+from garrison.api.http.settings_reader import api_yaml, load_command_rules, load_settings, security_yaml
 from garrison.cluster.control.client import find_home
-from garrison.cluster.network.placement_load import place_by_interfaces
+from garrison.cluster.network.placement import place_by_interfaces
 from garrison.config import agent_conf
 from garrison.config.home import Home
-from garrison.config.load import load_agent, load_kind, load_manager, load_text
 from garrison.config.model import AgentConfig, ManagerConfig
 from garrison.config.parse import kind_of, parse_agent, parse_manager
+from garrison.config.reader import load_agent, load_kind, load_manager, load_text
 from garrison.config.sections.reading import unrepaired
 from garrison.config.xml import decode_xml
-from garrison.ground.errors import ConfigError, Fault
+from garrison.core.errors import ConfigError, Fault
 
 
 @dataclass(slots=True)

@@ -13,7 +13,7 @@ from contextlib import nullcontext
 from importlib import resources
 from pathlib import Path
 
-from garrison.agent.load import detect_profile
+from garrison.agent.config_reader import detect_profile
 from garrison.cli.backup.former_config import FormerConfig, with_sections
 from garrison.cli.backup.former_manager import FormerManager, read_former_manager
 from garrison.cli.backup.import_home import print_closed_ports, print_not_imported, print_rule_count
@@ -21,20 +21,20 @@ from garrison.cli.backup.restore import print_report
 from garrison.cli.backup.take_over import PASSWORD, take_over
 from garrison.cli.setup.launchers import AGENT_TOOLS, NODE_TOOLS, write_launchers
 from garrison.cluster.control.client import NotRunning
-from garrison.cluster.network.host_load import outward_address
+from garrison.cluster.network.host_addresses import outward_address
 from garrison.config import template
 from garrison.config.home import AGENT_FOLDERS, NODE_FOLDERS, Home
-from garrison.config.load import load_kind
 from garrison.config.model import ManagerConfig
 from garrison.config.parse import parse_agent, parse_manager
+from garrison.config.reader import load_kind
 from garrison.config.sections.cluster import EVERYWHERE
 from garrison.config.sections.default_logs import JOURNALD, default_logs
+from garrison.core import version
+from garrison.core.errors import ConfigError, Fault, Refused, StoreError
+from garrison.core.files import write_atomic
 from garrison.enrollment.password_store import make_password
-from garrison.ground import version
-from garrison.ground.errors import ConfigError, Fault, Refused, StoreError
-from garrison.ground.files import write_atomic
+from garrison.filesync.merge import AGENT_CONF_TEMPLATE
 from garrison.ruleset import FORMER_NAMES
-from garrison.shared.merge import AGENT_CONF_TEMPLATE
 from garrison.wire.response_order import encode_table
 
 MAX_SECRET_LINE = 2048

@@ -10,8 +10,8 @@ import stat
 import sys
 from pathlib import Path
 
-from garrison.ground.errors import StoreError
-from garrison.ground.files import write_atomic
+from garrison.core.errors import StoreError
+from garrison.core.files import write_atomic
 
 log = logging.getLogger(__name__)
 

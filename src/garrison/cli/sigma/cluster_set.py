@@ -10,11 +10,11 @@ from pathlib import Path
 from garrison.analysis.sigma.model import ConvertedRule
 from garrison.cli.sigma.set_files import SigmaSetFiles, read_rules
 from garrison.cluster.control.client import NotRunning, ask, find_home
-from garrison.cluster.questions.nodes import ShowRole
+from garrison.cluster.rpc.nodes import ShowRole
 from garrison.config.home import Home
-from garrison.config.load import load_manager
-from garrison.ground.errors import RuleError, StoreError
-from garrison.ground.log import printable
+from garrison.config.reader import load_manager
+from garrison.core.errors import RuleError, StoreError
+from garrison.core.log import printable
 
 MAX_LISTED = 20
 """Listed rules of each kind of change. Halved: a monthly update is cut short; doubled: the rehearsal scrolls away."""

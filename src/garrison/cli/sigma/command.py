@@ -11,7 +11,7 @@ from garrison.analysis.sigma.model import LAST_ID
 from garrison.cli.rehearsal.job_client import read_period
 from garrison.cli.sigma.cluster_set import undo
 from garrison.cli.terminal.output import print_error
-from garrison.ground.errors import GarrisonError
+from garrison.core.errors import GarrisonError
 from garrison.sigma.rule_ids import FIRST_ID
 
 

@@ -16,8 +16,8 @@ from garrison.cli.sigma.cluster_set import change_lines, files_of, require_maste
 from garrison.cli.sigma.set_files import SigmaSetFiles, read_rules
 from garrison.cluster.control.client import find_home
 from garrison.config.home import Home
-from garrison.ground.errors import PeerError, RuleError, StoreError
-from garrison.ground.log import printable
+from garrison.core.errors import PeerError, RuleError, StoreError
+from garrison.core.log import printable
 from garrison.sigma.convert import MAX_FILE_BYTES, Conversion, SourceOptions, convert
 from garrison.sigma.rule_ids import RuleNumbers
 

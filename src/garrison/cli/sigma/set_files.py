@@ -17,9 +17,9 @@ from pathlib import Path
 
 from garrison.analysis.sigma.model import SET_SUFFIX, ConvertedRule, decode_set
 from garrison.analysis.source import SourceFile
-from garrison.ground.errors import Fault, PeerError, StoreError
-from garrison.ground.files import write_atomic
-from garrison.shared.manifest import MAX_FILE_BYTES
+from garrison.core.errors import Fault, PeerError, StoreError
+from garrison.core.files import write_atomic
+from garrison.filesync.manifest import MAX_FILE_BYTES
 from garrison.sigma.rule_ids import RuleNumbers, decode
 
 

@@ -11,8 +11,8 @@ from urllib.parse import quote, urlencode
 from msgspec import Struct
 
 from garrison.cluster.control.client import CallApi, ToolRefusal, ask, checked_answer, exchange
-from garrison.ground.errors import Refused
-from garrison.ground.questions import TABLE, A, Document, Question, T, plain
+from garrison.core.errors import Refused
+from garrison.core.rpc import TABLE, A, Document, Question, T, plain
 
 CALL_WITHIN_S = 60.0
 """Halved, a search that waits for its turn is cut off; doubled, a command waits longer for a node that hangs."""

@@ -11,7 +11,7 @@ from garrison.cli.target.options import cluster_url
 from garrison.cli.terminal.output import add_json_option, print_table
 from garrison.cluster.control.client import print_json
 from garrison.cluster.control.context_store import ContextFile, ToolContext, load_contexts, save_contexts
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -8,7 +8,7 @@ import httpcore
 import httpx
 from httpcore._backends.sync import SyncStream
 
-from garrison.ground.connect import open_blocking_socket
+from garrison.core.connect import open_blocking_socket
 
 
 class _AllAddresses(httpcore.SyncBackend):

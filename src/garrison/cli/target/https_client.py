@@ -20,8 +20,8 @@ from garrison.cli.target.http_connect_client import http_client
 from garrison.cli.target.operations import answer_through_api
 from garrison.cluster.control.client import MAX_ANSWER_BYTES, NotRunning, checked_answer
 from garrison.cluster.control.context_store import load_contexts, save_contexts
-from garrison.ground.errors import PeerError, Refused, StoreError
-from garrison.ground.questions import A, Document, Question, answer_type, encode, parse
+from garrison.core.errors import PeerError, Refused, StoreError
+from garrison.core.rpc import A, Document, Question, answer_type, encode, parse
 
 CONNECT_WITHIN_S = 10.0
 """Halved, a handshake with a busy node fails; doubled, a wrong address is reported later."""

@@ -10,7 +10,7 @@ from pathlib import Path
 from garrison.cli.target.https_client import RemoteTarget
 from garrison.cli.target.options import add_target_options, chosen_ca_file, chosen_context
 from garrison.cluster.control.context_store import ToolContext, load_contexts, save_contexts
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -12,9 +12,9 @@ from typing import Any
 from msgspec import Struct
 
 from garrison.cli.target.client import CommandTarget, ItemPage
-from garrison.cluster.journal.changes import MAX_KEPT
-from garrison.cluster.questions.configuration import ListConfigVersions, ShowDrift
-from garrison.cluster.questions.failover import (
+from garrison.cluster.audit.changes import MAX_KEPT
+from garrison.cluster.rpc.configuration import ListConfigVersions, ShowDrift
+from garrison.cluster.rpc.failover import (
     DrainNode,
     FailoverReport,
     ListTerms,
@@ -25,12 +25,12 @@ from garrison.cluster.questions.failover import (
     StepDown,
     UndrainNode,
 )
-from garrison.cluster.questions.status import ListChanges, ShowClusterStatus
-from garrison.ground.errors import Refused
-from garrison.ground.questions import Document, Question, plain
-from garrison.outputs.questions import ResendDeadLetters, SendTestAlert
-from garrison.rehearsal.orders import HuntTask, JobHeader, JobRequest, RehearsalTask
-from garrison.rehearsal.questions import ListJobs, ShowJob
+from garrison.cluster.rpc.status import ListChanges, ShowClusterStatus
+from garrison.core.errors import Refused
+from garrison.core.rpc import Document, Question, plain
+from garrison.history.rehearsal.orders import HuntTask, JobHeader, JobRequest, RehearsalTask
+from garrison.history.rehearsal.rpc import ListJobs, ShowJob
+from garrison.outputs.rpc import ResendDeadLetters, SendTestAlert
 
 
 class _JobList(Struct, frozen=True):

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 from garrison.cli.target.client import LocalTarget
 from garrison.cluster.control.client import find_home
 from garrison.cluster.control.context_store import ToolContext, load_contexts
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 if TYPE_CHECKING:
     from garrison.cli.target.https_client import RemoteTarget

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 
 def add_yes_option(parser: argparse.ArgumentParser) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from garrison.cli.subcommand import all_parsers, subcommands_of
-from garrison.ground import version
+from garrison.core import version
 
 ENVIRONMENT = {
     "GARRISON_HOME": "the default of --home",

@@ -8,8 +8,8 @@ import signal
 import sys
 from collections.abc import Callable, Iterable, Sequence
 
-from garrison.ground.errors import GarrisonError, error_text
-from garrison.ground.log import printable
+from garrison.core.errors import GarrisonError, error_text
+from garrison.core.log import printable
 
 MAX_CELL_CHARS = 160
 """Halved, the text of a usual alert is cut off; doubled, one long cell makes most terminals wrap every row."""

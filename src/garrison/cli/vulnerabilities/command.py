@@ -14,14 +14,14 @@ from garrison.cli.terminal.output import add_json_option, print_table
 from garrison.cli.vulnerabilities import judge
 from garrison.cli.vulnerabilities.texts import explanation_lines
 from garrison.cluster.control.client import print_json
-from garrison.ground.clock import SystemClock
-from garrison.ground.errors import PeerError, Refused
-from garrison.ground.log import printable
-from garrison.ground.questions import Document, decode, plain
+from garrison.core.clock import SystemClock
+from garrison.core.errors import PeerError, Refused
+from garrison.core.log import printable
+from garrison.core.rpc import Document, decode, plain
 from garrison.vulnerabilities import exports
 from garrison.vulnerabilities.decisions import FindingDecision, Justification, to_openvex
-from garrison.vulnerabilities.questions import MAX_ITEMS
 from garrison.vulnerabilities.reports import CveExplanation, FeedStatus, HostExposure, HostFinding
+from garrison.vulnerabilities.rpc import MAX_ITEMS
 
 ROOT = "/x/v1/vulnerabilities"
 _COLUMNS = {

@@ -21,18 +21,18 @@ from garrison.cli.terminal.output import add_json_option, print_table
 from garrison.cluster.control.client import add_home_option, ask, find_home, print_json
 from garrison.cluster.control.context_store import contexts_path
 from garrison.config.model import FeedsConfig
-from garrison.ground.clock import SystemClock
-from garrison.ground.entropy import SystemEntropy
-from garrison.ground.errors import StoreError
-from garrison.ground.files import make_folder, write_new
-from garrison.ground.log import printable
-from garrison.ground.questions import plain
+from garrison.core.clock import SystemClock
+from garrison.core.entropy import SystemEntropy
+from garrison.core.errors import StoreError
+from garrison.core.files import make_folder, write_new
+from garrison.core.log import printable
+from garrison.core.rpc import plain
 from garrison.vulnerabilities.feed_policy import source_statuses
 from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.feeds.model import SOURCES, FeedError
 from garrison.vulnerabilities.process_client import MAX_REQUEST_S
-from garrison.vulnerabilities.questions import PIECE_BYTES, ImportFeed, SendFeedPiece
 from garrison.vulnerabilities.reports import FeedStatus
+from garrison.vulnerabilities.rpc import PIECE_BYTES, ImportFeed, SendFeedPiece
 
 SLOWEST_LINK_BYTES_PER_S = 8000
 """An import waits as long as the feed needs at this rate. The node itself ends a transfer that makes no progress."""

@@ -8,9 +8,9 @@ import sys
 from contextlib import nullcontext
 from pathlib import Path
 
-from garrison.ground.errors import PeerError
-from garrison.ground.log import printable
-from garrison.ground.questions import decode
+from garrison.core.errors import PeerError
+from garrison.core.log import printable
+from garrison.core.rpc import decode
 from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.verdicts.rows import PackageQuery, case_of
 

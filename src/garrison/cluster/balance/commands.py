@@ -10,11 +10,11 @@ import msgspec
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
-from garrison.cluster.balance.serve import Balancer
+from garrison.cluster.balance.service import Balancer
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.control.agents_serve import ConnectedAgents
-from garrison.cluster.questions.agents import agent_id
-from garrison.cluster.questions.failover import (
+from garrison.cluster.control.connected_agents import ConnectedAgents
+from garrison.cluster.rpc.agents import agent_id
+from garrison.cluster.rpc.failover import (
     MovedAgents,
     MoveOwnAgents,
     Rebalance,
@@ -22,9 +22,9 @@ from garrison.cluster.questions.failover import (
     RebalanceProgress,
     ShowRebalance,
 )
-from garrison.fabric.dispatcher import ask_over, handler
-from garrison.fabric.link import ClusterLink
-from garrison.ground.errors import Refused
+from garrison.coordination.dispatcher import ask_over, handler
+from garrison.coordination.link import ClusterLink
+from garrison.core.errors import Refused
 
 SERVERS_WITHIN_S = 1.5
 """Time for an agent to tell its servers before a move. Without an answer, it counts as an agent with several."""

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from garrison.fabric.identity.node_info import NodeInfo
+from garrison.coordination.identity.node_info import NodeInfo
 
 EVENTS_SHARE = 1 / 3
 """Part of the load that comes from events. Halved, nodes with busy agents stay loaded; doubled, a burst of events moves

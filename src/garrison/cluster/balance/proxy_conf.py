@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from garrison.config.sections.checks import is_address, is_host
-from garrison.ground.errors import Refused
-from garrison.ground.log import printable
+from garrison.core.errors import Refused
+from garrison.core.log import printable
 from garrison.wire import health_check
 
 STREAM_MODULE = "/usr/lib/nginx/modules/ngx_stream_module.so"

@@ -20,9 +20,9 @@ from msgspec import Struct, field
 from msgspec.structs import asdict
 
 from garrison.cluster.control.context_store import load_contexts
-from garrison.ground.errors import GarrisonError, PeerError, Refused
-from garrison.ground.log import printable
-from garrison.ground.questions import (
+from garrison.core.errors import GarrisonError, PeerError, Refused
+from garrison.core.log import printable
+from garrison.core.rpc import (
     TABLE,
     A,
     Document,
@@ -37,7 +37,7 @@ from garrison.ground.questions import (
     row,
     text_limit,
 )
-from garrison.ground.unix_path import short_socket_path
+from garrison.core.unix_path import short_socket_path
 
 SOCKET = "queue/sockets/control"
 PACKAGED_HOMES = (Path("/var/lib/garrison"), Path("/var/lib/garrison-agent"))

@@ -11,9 +11,9 @@ from pathlib import Path
 
 from msgspec import Struct, field, json
 
-from garrison.ground.errors import PeerError, Refused, StoreError
-from garrison.ground.files import write_atomic
-from garrison.ground.questions import decode, encode
+from garrison.core.errors import PeerError, Refused, StoreError
+from garrison.core.files import write_atomic
+from garrison.core.rpc import decode, encode
 
 FORMAT = 1
 

@@ -9,12 +9,12 @@ import asyncio
 import logging
 from collections.abc import Iterable, Sequence
 
-from garrison.cluster.control.agents_serve import ConnectedAgents
-from garrison.cluster.questions.agents import MAX_IN_A_CALL, SendToOwnAgents, SentToAgents, agent_id
-from garrison.fabric.client import EngineLink
-from garrison.fabric.dispatcher import ask_over
-from garrison.ground.batches import batched
-from garrison.ground.errors import FabricError, Refused
+from garrison.cluster.control.connected_agents import ConnectedAgents
+from garrison.cluster.rpc.agents import MAX_IN_A_CALL, SendToOwnAgents, SentToAgents, agent_id
+from garrison.coordination.client import EngineLink
+from garrison.coordination.dispatcher import ask_over
+from garrison.core.batches import batched
+from garrison.core.errors import FabricError, Refused
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire import control
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from garrison.shared.merge import DEFAULT_GROUP, FileBundle
+from garrison.filesync.merge import DEFAULT_GROUP, FileBundle
 
 Groups = tuple[str, ...]
 

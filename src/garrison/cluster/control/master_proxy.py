@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from msgspec.structs import asdict
 
-from garrison.cluster.questions.members import AssignForWorker, ConfirmForWorker, EnrollForWorker
-from garrison.fabric.dispatcher import NO_MASTER, Dispatcher
-from garrison.ground.errors import EngineAway, Refused
-from garrison.ground.questions import A, Question
+from garrison.cluster.rpc.members import AssignForWorker, ConfirmForWorker, EnrollForWorker
+from garrison.coordination.dispatcher import NO_MASTER, Dispatcher
+from garrison.core.errors import EngineAway, Refused
+from garrison.core.rpc import A, Question
 from garrison.registry.enrollment_store import EnrollOrder
 from garrison.registry.model import Agent
 

@@ -17,11 +17,11 @@ from pathlib import Path
 from typing import Any
 
 from garrison.cluster.control.client import ToolRefusal, ToolReply, ToolRequest
-from garrison.ground.errors import EngineAway, EngineLost, FabricError, GarrisonError, Refused
-from garrison.ground.log import printable
-from garrison.ground.questions import Question, encode, read_question
-from garrison.ground.tasks import Stop
-from garrison.ground.unix_path import short_socket_path
+from garrison.core.errors import EngineAway, EngineLost, FabricError, GarrisonError, Refused
+from garrison.core.log import printable
+from garrison.core.rpc import Question, encode, read_question
+from garrison.core.tasks import Stop
+from garrison.core.unix_path import short_socket_path
 
 log = logging.getLogger(__name__)
 

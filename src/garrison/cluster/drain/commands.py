@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.drain.plan import blocker
-from garrison.cluster.drain.serve import Draining
+from garrison.cluster.drain.service import Draining
 from garrison.cluster.drain.store import DrainMark, DrainMarks
-from garrison.cluster.questions.failover import (
+from garrison.cluster.rpc.failover import (
     DrainNode,
     DrainOutcome,
     DrainProgress,
@@ -23,11 +23,11 @@ from garrison.cluster.questions.failover import (
     UndrainOutcome,
 )
 from garrison.cluster.status.lost_agents import stranded_by
-from garrison.fabric.dispatcher import handler
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground.clock import Clock
-from garrison.ground.errors import NodeAway, Refused
-from garrison.ground.log import ClusterAdapter
+from garrison.coordination.dispatcher import handler
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.core.clock import Clock
+from garrison.core.errors import NodeAway, Refused
+from garrison.core.log import ClusterAdapter
 
 NOT_SERVING = "it serves no agents (no <remote> block)"
 DRAINED = "it is drained"

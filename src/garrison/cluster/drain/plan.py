@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from garrison.fabric.identity.node_info import NodeInfo
+from garrison.coordination.identity.node_info import NodeInfo
 
 BATCH_OF_NEIGHBOR = 25
 """Agents per batch for each node that accepts agents. Halved, a drain takes twice as long; doubled, agents wait longer

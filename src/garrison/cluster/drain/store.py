@@ -13,13 +13,13 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from garrison.fabric.link import BucketEntry, CaughtUp, ClusterLink
-from garrison.fabric.records import decode_record, encode_record
-from garrison.ground.clock import Clock
-from garrison.ground.errors import PeerError, StoreError
-from garrison.ground.files import write_atomic
-from garrison.ground.log import printable
-from garrison.ground.tasks import Stop, follow
+from garrison.coordination.link import BucketEntry, CaughtUp, ClusterLink
+from garrison.coordination.records import decode_record, encode_record
+from garrison.core.clock import Clock
+from garrison.core.errors import PeerError, StoreError
+from garrison.core.files import write_atomic
+from garrison.core.log import printable
+from garrison.core.tasks import Stop, follow
 
 log = logging.getLogger(__name__)
 

@@ -18,14 +18,14 @@ from garrison.cluster.drift.compare import (
     hmac_of,
     masked,
 )
-from garrison.cluster.questions.configuration import ShowDrift, ShowOwnSettings
-from garrison.cluster.settings.serve import PushedConfig
-from garrison.config.load import digest_of_texts, load_layers, load_text
+from garrison.cluster.rpc.configuration import ShowDrift, ShowOwnSettings
+from garrison.cluster.settings.service import PushedConfig
+from garrison.config.reader import digest_of_texts, load_layers, load_text
 from garrison.config.settings import Setting, settings_of_options, settings_of_xml
-from garrison.fabric.dispatcher import gather_answers, handler
-from garrison.ground.entropy import Entropy
-from garrison.ground.errors import ConfigError, PeerError, Refused
-from garrison.ground.questions import encode
+from garrison.coordination.dispatcher import gather_answers, handler
+from garrison.core.entropy import Entropy
+from garrison.core.errors import ConfigError, PeerError, Refused
+from garrison.core.rpc import encode
 
 MAX_ANSWER_BYTES = 900_000
 """Size of one answer, a little below the limit of a call. Halved, nodes with many settings cannot answer; doubled, the

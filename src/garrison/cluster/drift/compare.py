@@ -3,7 +3,7 @@ Pure.
 
 Secrets never leave a node. A node answers with an HMAC of each secret, under a key that the asking node made for this
 one question. Equal secrets are therefore visible, but no answer reveals a secret. Only nodes with the cluster's key may
-ask (`garrison.fabric.gateway.rights`).
+ask (`garrison.coordination.gateway.rights`).
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from msgspec import Meta
 from garrison.cluster.settings.versions import VersionNumber
 from garrison.config.pushed import AUTH_OPTIONS, SECTIONS
 from garrison.config.settings import MAX_SETTINGS, Setting, is_shown, without_secrets
-from garrison.ground.questions import text_limit
+from garrison.core.rpc import text_limit
 
 SECRET = "(secret)"
 PUSHED = "pushed "

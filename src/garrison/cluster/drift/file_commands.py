@@ -12,13 +12,13 @@ from collections.abc import Sequence
 
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.drift.compare import SECRET_FILES
-from garrison.cluster.questions.configuration import CompareFile, FileDifference, OwnFile, ShowOwnFile
-from garrison.config.load import load_text
+from garrison.cluster.rpc.configuration import CompareFile, FileDifference, OwnFile, ShowOwnFile
 from garrison.config.masked import masked_configuration
-from garrison.fabric.dispatcher import handler
-from garrison.ground.errors import ConfigError, Refused
-from garrison.ground.log import printable
-from garrison.shared.manifest import kind_of
+from garrison.config.reader import load_text
+from garrison.coordination.dispatcher import handler
+from garrison.core.errors import ConfigError, Refused
+from garrison.core.log import printable
+from garrison.filesync.manifest import kind_of
 
 MAX_BYTES = 256 * 1024
 """Halved, ordinary rule files are refused; doubled, a comparison uses more memory and time."""

@@ -19,14 +19,14 @@ from garrison.cluster.joining.plan import Origin, Place, has_foreign_engine_data
 from garrison.cluster.recovery.stores import cluster_paths
 from garrison.cluster.status.known_nodes import decode_nodes
 from garrison.config.home import NODE_FOLDERS, Home
-from garrison.fabric.engine.process_serve import put_data_aside, take_lone_data_back
-from garrison.fabric.identity.certificates import certificate_digests
-from garrison.fabric.records import decode_record, encode_record
-from garrison.ground.errors import PeerError, StoreError, error_text
-from garrison.ground.files import make_folder, sync_folder, write_atomic
+from garrison.coordination.identity.certificates import certificate_digests
+from garrison.coordination.nats.server import put_data_aside, take_lone_data_back
+from garrison.coordination.records import decode_record, encode_record
+from garrison.core.errors import PeerError, StoreError, error_text
+from garrison.core.files import make_folder, sync_folder, write_atomic
+from garrison.filesync.manifest import decode_base
+from garrison.filesync.sync import BASE_FILE
 from garrison.registry.keys_view import decode_view
-from garrison.shared.manifest import decode_base
-from garrison.shared.sync import BASE_FILE
 from garrison.wire.client_keys import decode_key_file
 
 log = logging.getLogger(__name__)

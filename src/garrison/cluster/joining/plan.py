@@ -23,8 +23,8 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from garrison.fabric.identity.node_info import MAX_TEXT, NodeInfo
-from garrison.fabric.table_id import MAX_REPLACED, TableId
+from garrison.coordination.identity.node_info import MAX_TEXT, NodeInfo
+from garrison.coordination.table_id import MAX_REPLACED, TableId
 
 FOUNDER_KEY = "founder"
 FORMED_KEY = "formed"

@@ -20,9 +20,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
-from garrison.cluster.network.placement_load import Placement
+from garrison.cluster.network.placement import Placement
 from garrison.config.home import Home
-from garrison.fabric.identity.certificates import (
+from garrison.coordination.identity.certificates import (
     Authorities,
     IdentityFiles,
     certificate_digests,
@@ -31,9 +31,9 @@ from garrison.fabric.identity.certificates import (
     succession,
     write_identity,
 )
-from garrison.ground.entropy import Entropy
-from garrison.ground.errors import Refused, StoreError
-from garrison.ground.files import write_atomic
+from garrison.core.entropy import Entropy
+from garrison.core.errors import Refused, StoreError
+from garrison.core.files import write_atomic
 
 log = logging.getLogger(__name__)
 

@@ -9,8 +9,8 @@ from collections.abc import Callable, Sequence
 
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.keys.cluster_keys import ClusterKeys
-from garrison.cluster.questions.agents import agent_id
-from garrison.cluster.questions.members import (
+from garrison.cluster.rpc.agents import agent_id
+from garrison.cluster.rpc.members import (
     AssignForWorker,
     ConfirmForWorker,
     EnrolledRecord,
@@ -22,16 +22,21 @@ from garrison.cluster.questions.members import (
     RevokeIdentities,
 )
 from garrison.config.sections.checks import is_host
-from garrison.fabric.dispatcher import handler
-from garrison.fabric.identity.bundle import encode_bundle
-from garrison.fabric.identity.certificates import issue_leaf
-from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
-from garrison.fabric.identity.restricted_nodes import MAX_ISSUED, RestrictedNode, is_issuable_name, user_of
-from garrison.ground.clock import Clock
-from garrison.ground.entropy import Entropy
-from garrison.ground.errors import PeerError, Refused
-from garrison.ground.log import ClusterAdapter
-from garrison.ground.questions import Acknowledged
+from garrison.coordination.dispatcher import handler
+from garrison.coordination.identity.bundle import encode_bundle
+from garrison.coordination.identity.certificates import issue_leaf
+from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
+from garrison.coordination.identity.restricted_nodes import (
+    MAX_ISSUED,
+    RestrictedNode,
+    is_issuable_name,
+    user_of,
+)
+from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
+from garrison.core.errors import PeerError, Refused
+from garrison.core.log import ClusterAdapter
+from garrison.core.rpc import Acknowledged
 from garrison.registry.enrollment_store import EnrollOrder
 from garrison.wire.address import parse_registered
 from garrison.wire.names import MAX_GROUPS, is_valid_name

@@ -8,7 +8,7 @@ from typing import Any
 
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.keys.cluster_keys import ClusterKeys, is_key
-from garrison.cluster.questions.members import (
+from garrison.cluster.rpc.members import (
     ROTATED_WITHIN_S,
     ForgetKey,
     KeyForgotten,
@@ -18,14 +18,14 @@ from garrison.cluster.questions.members import (
     TrustKey,
     UseKey,
 )
-from garrison.fabric.dispatcher import handler
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
-from garrison.ground.clock import Clock
-from garrison.ground.entropy import Entropy
-from garrison.ground.errors import EngineAway, FabricError, Refused
-from garrison.ground.log import ClusterAdapter
-from garrison.ground.questions import Acknowledged, Question
+from garrison.coordination.dispatcher import handler
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
+from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
+from garrison.core.errors import EngineAway, FabricError, Refused
+from garrison.core.log import ClusterAdapter
+from garrison.core.rpc import Acknowledged, Question
 
 BACK_WITHIN_S = 30.0
 """Time for an engine member to restart. Halved, a slow disk stops the change; doubled, a failed member is reported

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
-from garrison.cluster.questions.agents import ReleaseAgent
-from garrison.fabric.dispatcher import ask_over
-from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
-from garrison.fabric.link import BucketEntry, ClusterLink
-from garrison.ground.clock import Clock
-from garrison.ground.errors import EngineAway, FabricError, PeerError, Refused
+from garrison.cluster.rpc.agents import ReleaseAgent
+from garrison.coordination.dispatcher import ask_over
+from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
+from garrison.coordination.link import BucketEntry, ClusterLink
+from garrison.core.clock import Clock
+from garrison.core.errors import EngineAway, FabricError, PeerError, Refused
 from garrison.registry.statuses import claims
 from garrison.registry.statuses.model import decode_report, encode_status
 from garrison.registry.statuses.store import AgentStatusTable

@@ -5,8 +5,8 @@ from __future__ import annotations
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.members import plan as members
 from garrison.cluster.members.plan import MemberChange, MemberPlan
-from garrison.cluster.members.serve import Membership
-from garrison.cluster.questions.members import (
+from garrison.cluster.members.service import Membership
+from garrison.cluster.rpc.members import (
     ChangeMembers,
     DismissNode,
     MemberProgress,
@@ -14,10 +14,10 @@ from garrison.cluster.questions.members import (
     ShowMembers,
 )
 from garrison.config.sections.checks import is_host
-from garrison.fabric.dispatcher import handler
-from garrison.ground.errors import Refused, WrongRevision
-from garrison.ground.log import printable
-from garrison.ground.questions import Acknowledged
+from garrison.coordination.dispatcher import handler
+from garrison.core.errors import Refused, WrongRevision
+from garrison.core.log import printable
+from garrison.core.rpc import Acknowledged
 
 
 class MemberCommands:

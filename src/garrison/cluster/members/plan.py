@@ -16,10 +16,10 @@ from typing import Annotated, Protocol
 from msgspec import Meta
 
 from garrison.config.sections.checks import is_host
-from garrison.fabric.engine.conf import MAX_MEMBERS, replicas
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.fabric.records import Author, decode_record, encode_record
-from garrison.ground.errors import PeerError, Refused
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.coordination.nats.conf import MAX_MEMBERS, replicas
+from garrison.coordination.records import Author, decode_record, encode_record
+from garrison.core.errors import PeerError, Refused
 
 BUCKET, KEY = "members", "now"
 MAX_FORMER = 50

@@ -6,12 +6,12 @@ import asyncio
 from collections.abc import Callable
 
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.network.placement_load import Placement
+from garrison.cluster.network.placement import Placement
 from garrison.cluster.network.survey import Survey, SurveyNetwork
 from garrison.cluster.network.survey_client import survey_members, with_agent_ports
-from garrison.fabric.dispatcher import handler
-from garrison.fabric.engine.probe_client import Prober
-from garrison.fabric.identity.certificates import IdentityFiles
+from garrison.coordination.dispatcher import handler
+from garrison.coordination.identity.certificates import IdentityFiles
+from garrison.coordination.nats.probe_client import Prober
 
 
 class NetworkCommands:

@@ -13,24 +13,24 @@ from collections.abc import AsyncIterator, Mapping
 from dataclasses import replace
 from functools import partial
 
-from garrison.channel.probe_client import probe_node
 from garrison.cluster.network.findings import BalancerProbe, Examination
-from garrison.cluster.network.host_load import in_parallel
-from garrison.cluster.network.placement_load import Placement, stand_in_address, temporary_identity
+from garrison.cluster.network.host_addresses import in_parallel
+from garrison.cluster.network.placement import Placement, stand_in_address, temporary_identity
 from garrison.cluster.network.survey import PortUse, Survey, SurveyNetwork
 from garrison.cluster.network.survey_client import survey_members, with_agent_ports
 from garrison.cluster.status.commands import clock_offset
 from garrison.config.model import ManagerConfig
-from garrison.fabric.client import EngineLink
-from garrison.fabric.dispatcher import ask_over, gather_answers
-from garrison.fabric.engine.probe_client import STEP_TIMEOUT_S, Prober, Reach, try_port
-from garrison.fabric.identity.certificates import IdentityFiles
-from garrison.fabric.session_client import CONNECT_TIMEOUT_S
-from garrison.ground.clock import Clock
-from garrison.ground.connect import addresses_of
-from garrison.ground.entropy import Entropy
-from garrison.ground.errors import PeerError
-from garrison.ground.tasks import Stop, first_of, start
+from garrison.coordination.client import EngineLink
+from garrison.coordination.dispatcher import ask_over, gather_answers
+from garrison.coordination.identity.certificates import IdentityFiles
+from garrison.coordination.nats.probe_client import STEP_TIMEOUT_S, Prober, Reach, try_port
+from garrison.coordination.session import CONNECT_TIMEOUT_S
+from garrison.core.clock import Clock
+from garrison.core.connect import addresses_of
+from garrison.core.entropy import Entropy
+from garrison.core.errors import PeerError
+from garrison.core.tasks import Stop, first_of, start
+from garrison.ingest.probe_client import probe_node
 
 TRIES_PER_NODE = 4
 """Connections through a balancer for each live node, so that one that takes turns reaches every node."""

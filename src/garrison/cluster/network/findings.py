@@ -9,10 +9,10 @@ from dataclasses import dataclass, field
 from garrison.cluster.network.survey import Path, PortUse, Survey
 from garrison.cluster.status.health import Problem, Severity, clock_problems
 from garrison.config.sections.checks import is_loopback
-from garrison.fabric.engine.conf import host_port
-from garrison.fabric.engine.probe_client import PortProbe, Reach
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground import version
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.coordination.nats.conf import host_port
+from garrison.coordination.nats.probe_client import PortProbe, Reach
+from garrison.core import version
 
 MAX_ROUND_TRIP_S = 0.25
 """Round trip between members above which the doctor warns. `make chaos` tries 0.2 s."""

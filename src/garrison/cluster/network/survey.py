@@ -9,9 +9,9 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from garrison.fabric.engine.probe_client import PortProbe
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground.questions import Question, Via, row
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.coordination.nats.probe_client import PortProbe
+from garrison.core.rpc import Question, Via, row
 
 SURVEY_WITHIN_S = 40.0
 """Time for a node's survey, in which names may time out and then every step of a probe."""

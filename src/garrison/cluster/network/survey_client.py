@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from garrison.cluster.network.host_load import in_parallel, view_host
+from garrison.cluster.network.host_addresses import in_parallel, view_host
 from garrison.cluster.network.own_entry import closed_ipv6_ports
-from garrison.cluster.network.placement_load import Placement
+from garrison.cluster.network.placement import Placement
 from garrison.cluster.network.survey import Path, PortUse, Survey
 from garrison.config.model import ManagerConfig
 from garrison.config.sections.cluster import EVERYWHERE
-from garrison.fabric.engine.probe_client import PortProbe, Prober, try_port
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground import version
-from garrison.ground.connect import addresses_of
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.coordination.nats.probe_client import PortProbe, Prober, try_port
+from garrison.core import version
+from garrison.core.connect import addresses_of
 
 _Port = tuple[str, PortUse, int]
 

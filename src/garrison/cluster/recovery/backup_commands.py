@@ -6,11 +6,11 @@ import asyncio
 import logging
 
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.questions.recovery import ExportRegistry, ImportAgents, ImportOutcome, RegistryExport
-from garrison.fabric.dispatcher import handler
-from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, Refused, StoreError
-from garrison.ground.tasks import Stop, pause
+from garrison.cluster.rpc.recovery import ExportRegistry, ImportAgents, ImportOutcome, RegistryExport
+from garrison.coordination.dispatcher import handler
+from garrison.core.clock import Clock
+from garrison.core.errors import FabricError, Refused, StoreError
+from garrison.core.tasks import Stop, pause
 from garrison.registry.importing import ImportPlan
 from garrison.registry.keys_view import client_keys_text
 from garrison.registry.takeover_store import Takeover, drop_takeover, keys_text, load_takeover

@@ -8,7 +8,16 @@ from dataclasses import dataclass, replace
 from typing import Protocol
 
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.questions.recovery import (
+from garrison.cluster.recovery.plan import (
+    PushedCopy,
+    Snapshot,
+    is_alarmed,
+    lost_copies,
+    restored_version,
+    source_of,
+)
+from garrison.cluster.recovery.stores import AGENTS, FILES, NEWER_USERS_KEY, PUSHED, STORES, USERS, DataStore
+from garrison.cluster.rpc.recovery import (
     AcceptRemovals,
     ExportUsers,
     GiveUpUsers,
@@ -25,27 +34,18 @@ from garrison.cluster.questions.recovery import (
     ShowOwnSnapshot,
     UsersExport,
 )
-from garrison.cluster.recovery.plan import (
-    PushedCopy,
-    Snapshot,
-    is_alarmed,
-    lost_copies,
-    restored_version,
-    source_of,
-)
-from garrison.cluster.recovery.stores import AGENTS, FILES, NEWER_USERS_KEY, PUSHED, STORES, USERS, DataStore
-from garrison.cluster.settings.serve import PushedConfig
+from garrison.cluster.settings.service import PushedConfig
 from garrison.cluster.settings.versions import BUCKET, encode_version
-from garrison.fabric.dispatcher import Gathered, handler
-from garrison.fabric.identity.restricted_node_store import RestrictedNodeStore
-from garrison.fabric.table_id import TableCopy, renew_table
-from garrison.ground.clock import Clock
-from garrison.ground.entropy import Entropy
-from garrison.ground.errors import FabricError, GarrisonError, KeyTaken, Refused, StoreError
-from garrison.ground.questions import Acknowledged
+from garrison.coordination.dispatcher import Gathered, handler
+from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
+from garrison.coordination.table_id import TableCopy, renew_table
+from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
+from garrison.core.errors import FabricError, GarrisonError, KeyTaken, Refused, StoreError
+from garrison.core.rpc import Acknowledged
+from garrison.filesync.manifest import COMPLETE
 from garrison.registry.recovery_store import plan_from, write_back
 from garrison.registry.sync import TABLE_KEY
-from garrison.shared.manifest import COMPLETE
 
 TAKEN_WITHIN_S = 60.0
 """Time for all nodes to load the restored data. Halved, busy nodes are reported as late; doubled, the command waits for

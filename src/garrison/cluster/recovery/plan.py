@@ -14,8 +14,8 @@ from msgspec import Meta
 
 from garrison.cluster.recovery.stores import AGENTS, FILES, USERS, DataStore
 from garrison.cluster.settings.versions import ConfigVersion, PushedText
-from garrison.fabric.table_id import TableCopy, TableId
-from garrison.ground.questions import Count
+from garrison.coordination.table_id import TableCopy, TableId
+from garrison.core.rpc import Count
 
 MAX_TEXT = 400
 """Characters of a text in a snapshot. Halved, long alarms make a snapshot invalid; doubled, a faulty node can send

@@ -14,9 +14,9 @@ from dataclasses import replace
 from msgspec.structs import asdict
 
 from garrison.analysis.compile import compile_program
-from garrison.analysis.load import load_ruleset
+from garrison.analysis.ruleset_reader import load_ruleset
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.questions.configuration import (
+from garrison.cluster.rpc.configuration import (
     CheckConfig,
     CompareVersions,
     ListConfigVersions,
@@ -29,7 +29,7 @@ from garrison.cluster.questions.configuration import (
     StoreConfig,
     VersionDifference,
 )
-from garrison.cluster.settings.serve import PushedConfig
+from garrison.cluster.settings.service import PushedConfig
 from garrison.cluster.settings.versions import (
     BUCKET,
     MAX_NODES,
@@ -47,12 +47,12 @@ from garrison.cluster.settings.versions import (
     layers_for,
     surplus,
 )
-from garrison.config.load import Loaded, load_candidate
 from garrison.config.model import ManagerConfig
+from garrison.config.reader import Loaded, load_candidate
 from garrison.config.sections.reading import unrepaired
-from garrison.fabric.dispatcher import handler
-from garrison.ground.clock import Clock
-from garrison.ground.errors import (
+from garrison.coordination.dispatcher import handler
+from garrison.core.clock import Clock
+from garrison.core.errors import (
     ConfigError,
     EngineAway,
     FabricError,
@@ -62,8 +62,8 @@ from garrison.ground.errors import (
     Refused,
     RuleError,
 )
-from garrison.ground.log import ClusterAdapter, printable
-from garrison.ground.questions import SignedQuestion
+from garrison.core.log import ClusterAdapter, printable
+from garrison.core.rpc import SignedQuestion
 
 TAKEN_WITHIN_S = 20.0
 """Time for all nodes to use a version. Halved, a slow node makes the push fail; doubled, a faulty version stays in use

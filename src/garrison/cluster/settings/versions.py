@@ -17,9 +17,9 @@ from typing import Annotated
 from msgspec import Meta
 
 from garrison.config.pushed import MAX_BYTES, PushedLayer, origin_of
-from garrison.fabric.records import Author, StoredName, decode_record, encode_record
-from garrison.ground.errors import PeerError
-from garrison.ground.questions import text_limit
+from garrison.coordination.records import Author, StoredName, decode_record, encode_record
+from garrison.core.errors import PeerError
+from garrison.core.rpc import text_limit
 
 BUCKET = "pushed"
 MAX_KEPT = 200

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from garrison.cluster import roles as membership
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.questions.status import (
+from garrison.cluster.rpc.status import (
     REPORT_WITHIN_S,
     AgentsByNode,
     ClockReading,
@@ -26,12 +26,12 @@ from garrison.cluster.status.health import ClusterView, MemberView, NodeView
 from garrison.cluster.status.lost_agents import losses_of, stranded_by
 from garrison.cluster.status.members import member_views
 from garrison.cluster.status.report import NodeReport, shortened
-from garrison.fabric.client import EngineLink
-from garrison.fabric.dispatcher import handler
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.fabric.terms import read_terms
-from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, Refused
+from garrison.coordination.client import EngineLink
+from garrison.coordination.dispatcher import handler
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.coordination.terms import read_terms
+from garrison.core.clock import Clock
+from garrison.core.errors import FabricError, Refused
 from garrison.registry.statuses.model import AgentStatus
 
 PROBES = 3

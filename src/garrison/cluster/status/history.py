@@ -16,8 +16,8 @@ from typing import get_args
 from msgspec import Struct
 
 from garrison.alerts.tally import AlertCounts, median_s
-from garrison.ground.errors import PeerError
-from garrison.ground.questions import Document, convert
+from garrison.core.errors import PeerError
+from garrison.core.rpc import Document, convert
 from garrison.registry.statuses.model import State
 
 STEP_S = 60

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from garrison.cluster.commands import CommandDependencies
-from garrison.cluster.questions.status import ShowMinutes, ShowOwnMinutes
+from garrison.cluster.rpc.status import ShowMinutes, ShowOwnMinutes
 from garrison.cluster.status.history import (
     STEP_S,
     ClusterMinutes,
@@ -15,10 +15,10 @@ from garrison.cluster.status.history import (
     decode_series,
     joined,
 )
-from garrison.fabric.dispatcher import handler
-from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, PeerError, Refused
-from garrison.ground.questions import Document
+from garrison.coordination.dispatcher import handler
+from garrison.core.clock import Clock
+from garrison.core.errors import FabricError, PeerError, Refused
+from garrison.core.rpc import Document
 
 
 class HistoryCommands:

@@ -1,6 +1,6 @@
 """The nodes that belong to the cluster, including those that do not run now. Pure.
 
-The entry of a live node ends ten seconds after the node does (`garrison.fabric.presence_store`). This list keeps the node
+The entry of a live node ends ten seconds after the node does (`garrison.coordination.presence`). This list keeps the node
 until an operator dismisses it, so that searches, the map and the status can name a node that is down.
 
     bucket `known_nodes`, key: the node's name
@@ -14,8 +14,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
-from garrison.fabric.identity.node_info import NodeInfo
-from garrison.ground.questions import decode
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.core.rpc import decode
 
 MAX_KNOWN_NODES = 1_000
 """More nodes are not stored. Halved, the limit is still far above the largest cluster; doubled, the list can be

@@ -7,15 +7,15 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from garrison.cluster.status.known_nodes import absent, changed, decode_nodes
-from garrison.fabric.identity.node_info import NodeInfo, decode_node_info, encode_node_info
-from garrison.fabric.link import BucketEntry, CaughtUp, ClusterLink
-from garrison.fabric.presence_store import Presence
-from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, PeerError, StoreError
-from garrison.ground.files import write_atomic
-from garrison.ground.log import printable
-from garrison.ground.questions import encode
-from garrison.ground.tasks import Stop, every, follow
+from garrison.coordination.identity.node_info import NodeInfo, decode_node_info, encode_node_info
+from garrison.coordination.link import BucketEntry, CaughtUp, ClusterLink
+from garrison.coordination.presence import Presence
+from garrison.core.clock import Clock
+from garrison.core.errors import FabricError, PeerError, StoreError
+from garrison.core.files import write_atomic
+from garrison.core.log import printable
+from garrison.core.rpc import encode
+from garrison.core.tasks import Stop, every, follow
 
 log = logging.getLogger(__name__)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from garrison.cluster.status.health import MemberView
-from garrison.fabric.identity.node_info import NodeInfo
+from garrison.coordination.identity.node_info import NodeInfo
 
 
 def member_views(

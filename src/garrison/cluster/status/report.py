@@ -12,7 +12,7 @@ from typing import Annotated, Any, Literal
 from msgspec import Meta, to_builtins
 
 from garrison.config.outputs.model import MAX_OUTPUTS
-from garrison.ground.questions import Count
+from garrison.core.rpc import Count
 
 MAX_PROBLEMS = 20
 """Problems of another node in the status. The last one gives the number of the others."""

@@ -15,7 +15,7 @@ from garrison.config.model import BalanceConfig, ClusterConfig
 from garrison.config.sections.checks import is_host
 from garrison.config.sections.reading import Faults, Section, whole
 from garrison.config.xml import XmlElement
-from garrison.ground.log import printable
+from garrison.core.log import printable
 
 MAX_BALANCE_INTERVAL_S = 86400
 """A longer interval would leave the load uneven for more than a day."""

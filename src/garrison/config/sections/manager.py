@@ -23,7 +23,7 @@ from garrison.config.model import (
 )
 from garrison.config.sections import checks
 from garrison.config.sections.reading import MAX_RULE_LEVEL, Faults, Section, whole
-from garrison.ground.log import printable
+from garrison.core.log import printable
 
 _GLOBAL_WITHOUT_EFFECT = (
     "compress_alerts cti-url forward_to geoip6_db_path geoip_db_path geoipdb host_information "

@@ -17,8 +17,8 @@ from typing import TypeVar
 
 from garrison.config.settings import without_secrets
 from garrison.config.xml import XmlElement
-from garrison.ground.errors import Fault
-from garrison.ground.log import printable
+from garrison.core.errors import Fault
+from garrison.core.log import printable
 
 T = TypeVar("T")
 

@@ -8,7 +8,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 from garrison.console.visit import FormFields
-from garrison.ground.batches import batched
+from garrison.core.batches import batched
 
 MAX_IN_A_CALL = 1000
 """Agents in one API call. Half of it needs twice as many calls, and twice as many update the progress less often."""

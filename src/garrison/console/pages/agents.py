@@ -8,7 +8,7 @@ from typing import Any
 
 from garrison.console.agents import bulk_order as agent_order
 from garrison.console.agents.bulk_order import BulkOrder
-from garrison.console.agents.bulk_serve import BulkCall, BulkProgress
+from garrison.console.agents.bulk_runner import BulkCall, BulkProgress
 from garrison.console.agents.filter import AgentFilter, filter_of
 from garrison.console.agents.item import complete_agent
 from garrison.console.choices import names

@@ -17,10 +17,10 @@ from garrison.console.alerts.rows import (
     with_translations,
     without_rule,
 )
-from garrison.console.catalog_load import phrasebook
 from garrison.console.languages import ENGLISH, utc_text
 from garrison.console.page import File, Outcome, Page, PageRoute, Redirect, page_route
 from garrison.console.ports import Query
+from garrison.console.translations import phrasebook
 from garrison.console.visit import FormFields, PageData, Visit, query_text
 
 SPANS = {"15m": 60, "1h": 60, "6h": 72, "24h": 96, "7d": 84, "30d": 60, "90d": 90, "365d": 73}

@@ -8,7 +8,7 @@ from garrison.console.choices import names
 from garrison.console.page import Page, PageRoute, page_route
 from garrison.console.ports import ApiFault
 from garrison.console.visit import FormFields, PageData, Visit
-from garrison.ground.version import PROTOCOL
+from garrison.core.version import PROTOCOL
 
 SYSTEMS = ("deb", "rpm", "windows", "macos", "container")
 WAYS = ("package", "garrison")

@@ -20,7 +20,7 @@ from obstore.exceptions import BaseError
 from obstore.store import S3Store
 
 from garrison.config.model import HistoryBucketConfig
-from garrison.ground.errors import StoreError
+from garrison.core.errors import StoreError
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.segments import KINDS, Kind, Segment, current, decode_segment, lost, replaced
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections import deque
 
-from garrison.ground.errors import PeerError
-from garrison.hosts.writing.batch import MAX_BATCH_BYTES, MAX_MESSAGE_BYTES, AgentMessage
+from garrison.core.errors import PeerError
+from garrison.hosts.store.batch import MAX_BATCH_BYTES, MAX_MESSAGE_BYTES, AgentMessage
 
 MAX_WAITING_BYTES = 64 << 20
 """Halved: a shorter outage of the engine loses changes. Doubled: more memory during an outage."""

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from garrison.fabric.engine.log_store import LogSpan
-from garrison.hosts.writing.batch import LogPosition
+from garrison.coordination.nats.log_store import LogSpan
+from garrison.hosts.store.batch import LogPosition
 
 
 def continues(position: LogPosition, span: LogSpan) -> bool:

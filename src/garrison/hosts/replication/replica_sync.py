@@ -8,20 +8,20 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from garrison.fabric.dispatcher import ask_over, gather_answers, handler
-from garrison.fabric.engine.log_store import EngineLog, LogSpan
-from garrison.fabric.link import ClusterLink
-from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, Refused, StoreError
-from garrison.ground.log import printable
-from garrison.ground.questions import Question, Via, row
-from garrison.ground.tasks import Stop, Wakeup, first_of, pause, run_all
+from garrison.coordination.dispatcher import ask_over, gather_answers, handler
+from garrison.coordination.link import ClusterLink
+from garrison.coordination.nats.log_store import EngineLog, LogSpan
+from garrison.core.clock import Clock
+from garrison.core.errors import FabricError, Refused, StoreError
+from garrison.core.log import printable
+from garrison.core.rpc import Question, Via, row
+from garrison.core.tasks import Stop, Wakeup, first_of, pause, run_all
 from garrison.hosts.replication.positions import better_nodes, continues, next_sequence
-from garrison.hosts.replication.snapshot_serve import HostSnapshots
+from garrison.hosts.replication.snapshots import HostSnapshots
 from garrison.hosts.replication.writer_client import WriterProcess
-from garrison.hosts.replication.writer_orders import ApplyEntries, CheckStore, OpenStore, WriterOrder
+from garrison.hosts.replication.writer_commands import ApplyEntries, CheckStore, OpenStore, WriterOrder
 from garrison.hosts.schema import REPAIRING, RESTORED, SUSPECT
-from garrison.hosts.writing.batch import BatchOutcome, LogPosition
+from garrison.hosts.store.batch import BatchOutcome, LogPosition
 
 log = logging.getLogger(__name__)
 

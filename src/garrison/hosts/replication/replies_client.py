@@ -6,12 +6,12 @@ import logging
 from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Iterable
 
-from garrison.ground.clock import Clock
-from garrison.ground.limits.rate import RateLimit, WindowLimit
-from garrison.ground.log import printable
-from garrison.ground.tasks import Stop, Wakeup, run_all
+from garrison.core.clock import Clock
+from garrison.core.limits.rate import RateLimit, WindowLimit
+from garrison.core.log import printable
+from garrison.core.tasks import Stop, Wakeup, run_all
 from garrison.hosts.schema import SECOND, agent_text, moment_of
-from garrison.hosts.writing.batch import BatchOutcome
+from garrison.hosts.store.batch import BatchOutcome
 from garrison.wire.control import encode_assessment_request
 
 log = logging.getLogger(__name__)

@@ -9,14 +9,14 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
-from garrison.ground.clock import Clock
-from garrison.ground.entropy import Entropy
-from garrison.ground.errors import FabricError, Refused
-from garrison.ground.log import printable
-from garrison.ground.tasks import Stop, Wakeup, pause
+from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
+from garrison.core.errors import FabricError, Refused
+from garrison.core.log import printable
+from garrison.core.tasks import Stop, Wakeup, pause
 from garrison.hosts.replication.intake import HostIntake
 from garrison.hosts.schema import SECOND, moment_of
-from garrison.hosts.writing.batch import HostBatch, encode_host_batch
+from garrison.hosts.store.batch import HostBatch, encode_host_batch
 
 log = logging.getLogger(__name__)
 

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import msgspec
 
-from garrison.ground.errors import StoreError
-from garrison.ground.request_process import RequestProcess
-from garrison.hosts.replication.writer_orders import WriterOrder, WriterReply
+from garrison.core.errors import StoreError
+from garrison.core.request_process import RequestProcess
+from garrison.hosts.replication.writer_commands import WriterOrder, WriterReply
 
 MAX_ORDER_S = 1800.0
 """Halved: the copy of a large store may never be installed. Doubled: a process that hangs is replaced later."""
@@ -18,7 +18,7 @@ class WriterProcess(RequestProcess):
     """The process that writes the store at `path`. It takes one order at a time."""
 
     def __init__(self, path: Path) -> None:
-        super().__init__("garrison.hosts.replication.writer_serve", str(path))
+        super().__init__("garrison.hosts.replication.writer_process", str(path))
         self._path = path
 
     async def ask(self, order: WriterOrder) -> WriterReply:

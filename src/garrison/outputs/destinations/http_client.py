@@ -11,7 +11,7 @@ from http.client import responses
 import httpx
 
 from garrison.config.sections.reading import whole
-from garrison.ground import version
+from garrison.core import version
 from garrison.outputs.connection_client import failure_text
 from garrison.outputs.destination import DestinationAway
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from subprocess import DEVNULL, PIPE, STDOUT
 from typing import IO
 
-from garrison.ground.processes import exit_text
+from garrison.core.process import exit_text
 from garrison.outputs.destination import DestinationAway
 
 MAX_OUTPUT_BYTES = 16 << 20

@@ -16,10 +16,10 @@ from typing import Any
 
 import msgspec
 
-from garrison.ground.errors import GarrisonError
-from garrison.ground.files import make_folder, write_atomic
-from garrison.ground.tasks import Stop, pause
-from garrison.hosts.reader_load import read_hosts
+from garrison.core.errors import GarrisonError
+from garrison.core.files import make_folder, write_atomic
+from garrison.core.tasks import Stop, pause
+from garrison.hosts.reader import read_hosts
 from garrison.hosts.schema import agent_number, agent_text, store_path
 from garrison.hosts.tables import Cell
 from garrison.outputs.catalog import make_destination

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 from garrison.registry.statuses.model import AgentStatus, disconnected, is_same_session
 
 MAX_EPOCH_STEP = 10_000

@@ -11,9 +11,9 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from garrison.fabric.link import Bucket, ClusterLink
-from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, WrongRevision
+from garrison.coordination.link import Bucket, ClusterLink
+from garrison.core.clock import Clock
+from garrison.core.errors import FabricError, WrongRevision
 from garrison.registry.statuses import model as statuses
 from garrison.registry.statuses.claims import MAX_HONEST_EPOCH, voided
 from garrison.registry.statuses.model import AgentStatus

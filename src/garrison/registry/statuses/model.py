@@ -24,7 +24,7 @@ import msgspec
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
-from garrison.ground.errors import PeerError
+from garrison.core.errors import PeerError
 from garrison.wire.keepalive import Keepalive
 
 State = Literal["never_connected", "pending", "active", "disconnected"]

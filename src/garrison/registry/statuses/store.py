@@ -14,9 +14,9 @@ from collections.abc import Callable, Iterable, Mapping
 
 from msgspec.structs import replace
 
-from garrison.fabric.link import ClusterLink
-from garrison.ground.clock import Clock
-from garrison.ground.tasks import Stop, Wakeup
+from garrison.coordination.link import ClusterLink
+from garrison.core.clock import Clock
+from garrison.core.tasks import Stop, Wakeup
 from garrison.registry.statuses import model as statuses
 from garrison.registry.statuses.last_heard import AgentSilence, Moment
 from garrison.registry.statuses.marks_store import StatusMarks

@@ -15,11 +15,11 @@ from collections.abc import Iterable
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from garrison.fabric.link import Bucket, BucketEntry, CaughtUp, ClusterLink
-from garrison.ground.clock import Clock
-from garrison.ground.errors import FabricError, KeyTaken, PeerError, Refused, WrongRevision
-from garrison.ground.log import printable
-from garrison.ground.tasks import Stop, TaskSet, follow, keep_running, pause
+from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink
+from garrison.core.clock import Clock
+from garrison.core.errors import FabricError, KeyTaken, PeerError, Refused, WrongRevision
+from garrison.core.log import printable
+from garrison.core.tasks import Stop, TaskSet, follow, keep_running, pause
 from garrison.registry.statuses import model as statuses
 from garrison.registry.statuses.last_heard import Moment
 from garrison.registry.statuses.model import AgentStatus, HeardAgents

@@ -40,7 +40,7 @@ from garrison.vulnerabilities.feeds.model import (
     family_of,
     format_of,
 )
-from garrison.vulnerabilities.feeds.sources_load import read_file
+from garrison.vulnerabilities.feeds.sources import read_file
 from garrison.wire.package_versions import UnorderedVersion, version_key
 
 MAX_STATEMENTS = 100_000

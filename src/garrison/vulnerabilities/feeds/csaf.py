@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from packageurl import PackageURL
 
-from garrison.ground.questions import Document
+from garrison.core.rpc import Document
 from garrison.vulnerabilities.feeds.model import (
     SOURCE_RPM,
     AdvisoryState,

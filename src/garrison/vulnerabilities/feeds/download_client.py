@@ -1,4 +1,4 @@
-"""Downloads the sources from their publishers into the folders that `sources_load` reads."""
+"""Downloads the sources from their publishers into the folders that `sources` reads."""
 
 from __future__ import annotations
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from garrison.ground.questions import Document
+from garrison.core.rpc import Document
 from garrison.vulnerabilities.feeds.model import (
     UNKNOWN_RELEASE,
     AdvisoryStatement,

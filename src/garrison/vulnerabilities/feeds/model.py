@@ -13,7 +13,7 @@ from typing import Annotated, Literal, NamedTuple
 
 from msgspec import Meta, Struct
 
-from garrison.ground.errors import Refused
+from garrison.core.errors import Refused
 
 SOURCES = ("redhat", "microsoft", "ubuntu", "debian", "alpine", "suse", "almalinux", "rocky", "kev", "epss")
 """The first source that has a title or a score for a CVE gives it."""

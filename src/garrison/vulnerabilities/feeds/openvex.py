@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from packageurl import PackageURL
 
-from garrison.ground.questions import Document
+from garrison.core.rpc import Document
 from garrison.vulnerabilities.feeds.model import (
     CODENAMES,
     CVE,

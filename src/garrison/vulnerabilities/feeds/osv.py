@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from garrison.ground.questions import Document
+from garrison.core.rpc import Document
 from garrison.vulnerabilities.feeds.model import (
     CVE,
     SOURCE_RPM,

@@ -8,7 +8,7 @@ from functools import lru_cache
 
 from cvss import CVSS2, CVSS3, CVSS4, CVSSError
 
-from garrison.ground.questions import Document
+from garrison.core.rpc import Document
 from garrison.vulnerabilities.feeds.model import CveDetails, Fact, SourceRecord, day_of, title_of
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from garrison.ground.questions import Document
+from garrison.core.rpc import Document
 from garrison.vulnerabilities.feeds.model import (
     CODENAMES,
     CVE,

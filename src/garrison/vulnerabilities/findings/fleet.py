@@ -14,7 +14,7 @@ from garrison.hosts.schema import agent_number
 from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities.decisions import FindingDecision
 from garrison.vulnerabilities.findings.judged import HostScan, JudgedHost, JudgedPackage, PackageFlaw
-from garrison.vulnerabilities.questions import FindingFilter
+from garrison.vulnerabilities.rpc import FindingFilter
 
 
 class DecisionBook:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from functools import cached_property
 
-from garrison.ground.errors import Refused
-from garrison.hosts.reader_load import HostRow
+from garrison.core.errors import Refused
+from garrison.hosts.reader import HostRow
 from garrison.hosts.schema import END_OF_TIME, SECOND, agent_text, time_of
 from garrison.hosts.tables import OSINFO, PACKAGES
 from garrison.vulnerabilities.exports import reference_of
@@ -22,7 +22,7 @@ from garrison.vulnerabilities.findings.judged import (
     windows_package,
 )
 from garrison.vulnerabilities.reports import CitedRecord, CveExplanation, ExplainedPackage, HostFinding
-from garrison.vulnerabilities.verdicts.judge import PackageCase
+from garrison.vulnerabilities.verdicts.matcher import PackageCase
 
 MAX_GAP_S = 600
 """An update deletes one row and inserts another. Halved, a slow scan makes an old finding look new. Doubled, a package

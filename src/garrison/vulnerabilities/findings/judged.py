@@ -12,13 +12,13 @@ from itertools import accumulate, filterfalse
 from operator import attrgetter
 from typing import NamedTuple
 
-from garrison.ground.questions import Document, encode
-from garrison.hosts.reader_load import HostReader
+from garrison.core.rpc import Document, encode
+from garrison.hosts.reader import HostReader
 from garrison.hosts.tables import OSINFO, PACKAGES, Cell
 from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.feeds.model import AdvisoryStatement, CveDetails, format_of
 from garrison.vulnerabilities.reports import ShownSeverity
-from garrison.vulnerabilities.verdicts.judge import PackageCase
+from garrison.vulnerabilities.verdicts.matcher import PackageCase
 from garrison.vulnerabilities.verdicts.subject import (
     HostPlatform,
     InstalledPackage,

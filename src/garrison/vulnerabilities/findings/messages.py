@@ -6,7 +6,7 @@ from datetime import datetime
 
 from msgspec import Raw, Struct
 
-from garrison.vulnerabilities.questions import FindingFilter
+from garrison.vulnerabilities.rpc import FindingFilter
 
 
 class AlertPosition(Struct, frozen=True):

@@ -17,8 +17,8 @@ from garrison.vulnerabilities import reports
 from garrison.vulnerabilities.findings.fleet import DecisionBook, FleetIndex, SharedFlaw
 from garrison.vulnerabilities.findings.host import HostDossier
 from garrison.vulnerabilities.findings.judged import HostScan, rating
-from garrison.vulnerabilities.questions import FindingFilter
 from garrison.vulnerabilities.reports import ReportPage
+from garrison.vulnerabilities.rpc import FindingFilter
 
 T = TypeVar("T")
 

@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.feeds.model import ShortText, format_of
-from garrison.vulnerabilities.verdicts.judge import PackageCase
+from garrison.vulnerabilities.verdicts.matcher import PackageCase
 from garrison.vulnerabilities.verdicts.subject import (
     HostPlatform,
     InstalledPackage,

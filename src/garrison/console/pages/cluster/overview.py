@@ -12,7 +12,7 @@ from garrison.console.page import Page, PageRoute, page_route
 from garrison.console.ports import ApiFault
 from garrison.console.topology import topology_map
 from garrison.console.visit import Visit
-from garrison.ground.tasks import run_all
+from garrison.core.tasks import run_all
 
 MINUTES = 60
 DAY = "24h"

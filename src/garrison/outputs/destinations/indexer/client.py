@@ -22,7 +22,7 @@ from garrison.outputs.destinations.http_client import (
     basic_login,
 )
 from garrison.outputs.destinations.indexer import bulk
-from garrison.outputs.destinations.tls_load import client_tls, load_client_tls
+from garrison.outputs.destinations.tls import client_tls, load_client_tls
 
 log = logging.getLogger(__name__)
 

@@ -11,11 +11,11 @@ from aiokafka import AIOKafkaProducer, conn
 from aiokafka.errors import KafkaConnectionError, KafkaError, MessageSizeTooLargeError
 
 from garrison.config.outputs.kinds import BrokerConfig
-from garrison.ground.connect import open_socket
-from garrison.ground.tasks import start
+from garrison.core.connect import open_socket
+from garrison.core.tasks import start
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.destination import BatchReceipt, Destination, DestinationAway, OutputContext
-from garrison.outputs.destinations.tls_load import load_client_tls
+from garrison.outputs.destinations.tls import load_client_tls
 
 _TOO_LARGE = "the alert is larger than the producer or the topic allows"
 

@@ -11,7 +11,7 @@ from tempfile import TemporaryFile
 import aiosmtplib
 
 from garrison.config.outputs.mail import MailConfig, SmtpConfig
-from garrison.ground.connect import open_socket
+from garrison.core.connect import open_socket
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.connection_client import CLOSE_TIMEOUT_S, failure_text
 from garrison.outputs.destination import (
@@ -23,7 +23,7 @@ from garrison.outputs.destination import (
 )
 from garrison.outputs.destinations.mail.texts import MailText, alerts_mail, encode_mail
 from garrison.outputs.destinations.program_client import run_program
-from garrison.outputs.destinations.tls_load import load_client_tls
+from garrison.outputs.destinations.tls import load_client_tls
 
 GROUP_S = 10.0
 """The first alert of a mail waits this long for others, as in 4.x. Half sends more mails; twice tells people later."""

@@ -13,11 +13,12 @@ from datetime import date, datetime, time, timedelta
 from itertools import takewhile
 
 from garrison.config.outputs.mail import DailyReportConfig
-from garrison.ground.files import write_atomic
+from garrison.core.files import write_atomic
 from garrison.outputs.alert import TEST_OFFSET, OutgoingAlert, filter_tests
+from garrison.outputs.alert_reader import AlertFileReader, FollowedFiles
 from garrison.outputs.backlog import decode_chunk
 from garrison.outputs.cursor import OutputCursor
-from garrison.outputs.delivery_serve import READ_BYTES
+from garrison.outputs.delivery import READ_BYTES
 from garrison.outputs.destination import (
     BatchReceipt,
     BatchRefused,
@@ -27,7 +28,6 @@ from garrison.outputs.destination import (
 )
 from garrison.outputs.destinations.mail.client import send_mail
 from garrison.outputs.destinations.mail.texts import DailyCounts
-from garrison.outputs.follow_load import AlertFileReader, FollowedFiles
 
 AFTER_MIDNIGHT_S = 60
 """Half may miss alerts that a slow disk still holds back; twice sends the report later."""

@@ -15,7 +15,7 @@ from email.policy import SMTP
 
 from garrison.alerts.rotation import MONTHS
 from garrison.config.outputs.mail import DailyReportConfig, MailConfig, SmtpConfig
-from garrison.ground.log import printable
+from garrison.core.log import printable
 from garrison.outputs.alert import OutgoingAlert
 
 MAX_SUBJECT_CHARS = 127

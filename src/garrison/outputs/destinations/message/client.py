@@ -13,11 +13,11 @@ from subprocess import DEVNULL, PIPE
 import msgspec
 
 from garrison.config.outputs.kinds import MessageOutputConfig
-from garrison.ground.log import printable
-from garrison.ground.processes import exit_text
+from garrison.core.log import printable
+from garrison.core.process import exit_text
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.destination import BatchReceipt, Destination, DestinationAway, OutputContext
-from garrison.outputs.destinations.message import apprise_serve
+from garrison.outputs.destinations.message import apprise_process
 
 MAX_LOG_CHARS = 400
 """Half cuts ordinary log lines; twice exceeds the message size of more services."""
@@ -50,7 +50,7 @@ class MessageDestination(Destination):
 
     async def start(self) -> None:
         self._child = await asyncio.create_subprocess_exec(
-            sys.executable, "-P", apprise_serve.__file__, stdin=PIPE, stdout=PIPE, stderr=DEVNULL
+            sys.executable, "-P", apprise_process.__file__, stdin=PIPE, stdout=PIPE, stderr=DEVNULL
         )
 
     def delay_s(self, oldest: OutgoingAlert) -> float:

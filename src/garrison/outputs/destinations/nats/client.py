@@ -11,11 +11,11 @@ from nats.js.errors import APIError, NoStreamResponseError
 from nats.protocol.parser import Parser
 
 from garrison.config.outputs.kinds import BrokerConfig
-from garrison.fabric.transport_client import AllAddressesTransport
+from garrison.coordination.transport import AllAddressesTransport
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.connection_client import failure_text
 from garrison.outputs.destination import BatchReceipt, Destination, DestinationAway, OutputContext
-from garrison.outputs.destinations.tls_load import load_client_tls
+from garrison.outputs.destinations.tls import load_client_tls
 
 _HEADER_BYTES = len(b"NATS/1.0\r\nNats-Msg-Id: \r\n\r\n")
 _TOO_LARGE_FOR_STREAM = 10054

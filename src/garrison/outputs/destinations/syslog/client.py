@@ -16,11 +16,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from garrison.config.outputs.stock import SyslogOutputConfig
-from garrison.ground.connect import connect_first, open_stream, resolve
+from garrison.core.connect import connect_first, open_stream, resolve
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.destination import BatchReceipt, Destination, DestinationAway, OutputContext
 from garrison.outputs.destinations.syslog.formats import syslog_message
-from garrison.outputs.destinations.tls_load import load_client_tls
+from garrison.outputs.destinations.tls import load_client_tls
 
 ACCEPT_S = 0.2
 """Time for a server to close a new connection that it does not want. Half misses distant ones; twice delays the start."""

@@ -21,7 +21,7 @@ from garrison.outputs.destination import (
     OutputContext,
 )
 from garrison.outputs.destinations.http_client import HttpSender, basic_login
-from garrison.outputs.destinations.tls_load import load_client_tls
+from garrison.outputs.destinations.tls import load_client_tls
 
 _REFUSALS = (400, 409, 413, 422)
 """Answers about the alert itself. All other failures concern the receiver or the configuration, so the alerts wait."""

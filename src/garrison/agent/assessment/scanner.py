@@ -1,0 +1,130 @@
+"""The assessment module: it reads the policies at each scan, reports changes, and answers `sca-dump`.
+
+Policies are those of this package, those in the home's `ruleset/sca`, and those of `<policies>`. A policy's commands
+run with the agent's rights. They need `sca.remote_commands=1` when the file lies in `etc/shared`, and also when only
+`agent.conf` names it: a manager could name a file that anybody can write. Source: spec/states.md 5.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import os
+from pathlib import Path
+
+from garrison.agent.assessment.assessor import PolicyAssessor
+from garrison.agent.assessment.policy import InvalidPolicyFile, decode_policy
+from garrison.agent.assessment.report import PolicyScanReport, sca_message
+from garrison.agent.states.scan_module import ScanDependencies, ScanModule
+from garrison.agent.states.untrusted_files import read_regular
+from garrison.config.model import InternalOptions
+from garrison.config.sections.scans import ScaConfig
+
+SHIPPED_POLICIES = Path(__file__).resolve().parent / "policies"
+
+
+def policy_paths(config: ScaConfig, home: Path) -> dict[Path, bool]:
+    """The files that are switched on, each with True when the host's own operator chose its content.
+
+    A shipped policy counts as a file of `ruleset/sca`: a file of its name replaces it, and that path switches it off.
+    """
+    local, shared = home / "ruleset/sca", os.path.realpath(home / "etc/shared")
+    found = {
+        local / each.name: each
+        for folder in (SHIPPED_POLICIES, local)
+        for each in sorted(folder.glob("*.y*ml"))
+    }
+    is_local = dict.fromkeys(found.values(), True)
+    is_enabled = dict(is_local)
+    for each in config.policies:
+        path = found.get(home / each.path, home / each.path)
+        is_enabled[path] = each.enabled
+        if not each.is_pushed:
+            is_local[path] = each.enabled
+    return {
+        path: is_local.get(path, False) and not Path(os.path.realpath(path)).is_relative_to(shared)
+        for path in is_enabled
+        if is_enabled[path]
+    }
+
+
+class AssessmentScanner(ScanModule):
+    """`<sca>`."""
+
+    def __init__(self, config: ScaConfig, internal: InternalOptions, deps: ScanDependencies) -> None:
+        super().__init__(deps, "sca")
+        self._config = config
+        self._internal = internal
+        self._reports: dict[Path, PolicyScanReport] = {}
+        self._sending = asyncio.Lock()
+        """Keeps newer results out of a dump, whose end removes the checks of other scans."""
+        self._scan_id = 0
+
+    def wake(self) -> None:
+        if self._config.policies:  # other policies cannot be shared files
+            super().wake()
+
+    async def _scan_forever(self) -> None:
+        self._wake.clear()
+        if not self._config.scan_on_start:
+            await self._pause(self._config.interval_s)
+        while True:
+            self._info("Starting Security Configuration Assessment scan.")
+            await self._scan()
+            self._info("Security Configuration Assessment scan finished.")
+            await self._pause(self._config.interval_s)
+
+    async def _scan(self) -> None:
+        paths = policy_paths(self._config, self._deps.home)
+        self._reports = {path: report for path, report in self._reports.items() if path in paths}
+        for path, is_trusted in paths.items():
+            try:
+                report = await self._assess(path, is_trusted)
+            except (OSError, InvalidPolicyFile) as error:
+                self._warn(f"The policy file '{path}' is skipped: {error}")
+                if not isinstance(error, FileNotFoundError):
+                    continue  # its last results stay
+                report = None
+            async with self._sending:
+                before = self._reports.pop(path, None)
+                if report is not None:
+                    self._reports[path] = report
+                    await self._send(report.news(before))
+        await self._send(
+            [sca_message("policies", policies=[each.file.policy.id for each in self._reports.values()])]
+        )
+
+    async def _assess(self, path: Path, is_trusted: bool) -> PolicyScanReport | None:
+        """The results of a policy; None when the host does not meet its requirements."""
+        content = await asyncio.to_thread(read_regular, path)
+        file, started = await asyncio.to_thread(decode_policy, content), self._unix_time()
+        for other, report in self._reports.items():
+            if other != path and report.file.policy.id == file.policy.id:
+                raise InvalidPolicyFile(f"'{other}' has the same id")
+        assessor = PolicyAssessor(
+            file,
+            may_run_commands=is_trusted or bool(self._internal.sca_remote_commands),
+            timeout_s=self._internal.sca_commands_timeout_s,
+        )
+        if file.requirements and (met := await assessor.assess(file.requirements)).result != "passed":
+            self._info(
+                f"The policy '{path}' does not apply to this host: {met.reason or file.requirements.title}"
+            )
+            return None
+        results = {check.id: await assessor.assess(check) for check in file.checks}
+        self._scan_id = max(self._scan_id + 1, started)
+        return PolicyScanReport(
+            file=file,
+            file_sha256=hashlib.sha256(content).hexdigest(),
+            scan_id=self._scan_id % 2**31,
+            started=started,
+            ended=self._unix_time(),
+            results=results,
+        )
+
+    async def _serve(self, order: bytes) -> None:
+        policy_id, _, is_first = order.removeprefix(b"sca-dump:").rpartition(b":")
+        async with self._sending:
+            for report in self._reports.values():
+                if report.file.policy.id.encode() == policy_id:
+                    await self._send(report.dump(has_summary=is_first.strip() == b"1"))

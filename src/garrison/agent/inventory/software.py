@@ -1,0 +1,214 @@
+"""Reads installed software below a root folder: packages and browser extensions. Source: spec/states.md 1.1."""
+
+from __future__ import annotations
+
+import contextlib
+import glob
+import hashlib
+import os
+from collections.abc import Callable, Iterator
+from itertools import chain, filterfalse, islice
+from pathlib import Path
+from typing import Any, TypeVar
+
+import msgspec
+
+from garrison.agent.inventory.accounts import account_entries
+from garrison.agent.inventory.packages import apk_packages, dpkg_packages, package_row, paragraphs
+from garrison.agent.inventory.tables import MAX_TEXT_CHARS, UNKNOWN, Columns
+from garrison.agent.states.untrusted_files import optional_text, read_regular, required_text
+
+T = TypeVar("T")
+OnCut = Callable[[str], None]
+"""Gets a sentence about rows beyond a limit."""
+
+MAX_DATABASE_BYTES = 128 << 20
+"""apk lists every file. Half of it may refuse a full desktop; twice as much doubles the peak of memory."""
+
+MAX_EXTENSIONS = 500
+"""Extensions of one user. The inventory lacks further ones, and the agent reports that."""
+
+MAX_USER_PACKAGES = 2000
+"""Packages of one home folder. The inventory lacks further ones, and the agent reports that."""
+
+_DPKG, _APK = "var/lib/dpkg/status", "lib/apk/db/installed"
+_RPM = [
+    f"{folder}/{file}"
+    for folder in ("usr/lib/sysimage/rpm", "var/lib/rpm")
+    for file in ("rpmdb.sqlite", "Packages", "Packages.db")
+]
+_LIBRARIES = ("usr/lib", "usr/lib64", "usr/local/lib", "usr/local/lib64", "opt/*/lib")
+_USER_LIBRARIES = (".local/lib", ".pyenv/versions/*/lib", ".npm-global/lib", ".nvm/versions/node/*/lib")
+_PYTHON = [
+    f"python*/*-packages/{file}" for file in ("*.dist-info/METADATA", "*.egg-info/PKG-INFO", "*.egg-info")
+]
+_NPM = ("node_modules/*/package.json", "node_modules/@*/*/package.json")
+_CHROMIUM = (
+    ("chrome", ".config/google-chrome"),
+    ("chromium", ".config/chromium"),
+    ("chromium", "snap/chromium/common/chromium"),
+    ("brave", ".config/BraveSoftware/Brave-Browser"),
+    ("edge", ".config/microsoft-edge"),
+    ("vivaldi", ".config/vivaldi"),
+)
+_FIREFOX = (".mozilla/firefox", ".config/mozilla/firefox", "snap/firefox/common/.mozilla/firefox")
+
+
+def database_stamps(root: Path) -> list[int]:
+    """The modification times of the package managers' databases."""
+    stamps = []
+    for name in (_DPKG, _APK, *_RPM):
+        with contextlib.suppress(OSError):
+            stamps.append((root / name).stat().st_mtime_ns)
+    return stamps
+
+
+def rpm_database(root: Path) -> Path | None:
+    """The folder of rpm's database, if the host has one."""
+    return next(((root / name).parent for name in _RPM if (root / name).exists()), None)
+
+
+def _first(items: Iterator[T], limit: int, what: str, on_cut: OnCut) -> Iterator[T]:
+    yield from islice(items, limit)
+    if next(items, None) is not None:
+        on_cut(f"The inventory has only the first {limit} {what}.")
+
+
+def read_packages(root: Path, on_cut: OnCut) -> Iterator[Columns]:
+    """The packages of dpkg and apk, and those of Python and npm in their usual folders. Raises `OSError`."""
+    for name, decode in ((_DPKG, dpkg_packages), (_APK, apk_packages)):
+        if (root / name).exists():
+            yield from decode(required_text(root / name, MAX_DATABASE_BYTES))
+    yield from _language_packages(root, _matching(root, *_LIBRARIES))
+    for home in _matching(root, "root", "home/*"):
+        yield from _first(
+            _language_packages(root, _matching(home, *_USER_LIBRARIES)),
+            MAX_USER_PACKAGES,
+            f"packages of {home}",
+            on_cut,
+        )
+
+
+def _language_packages(root: Path, folders: Iterator[Path]) -> Iterator[Columns]:
+    """The packages of Python and npm, without the Python packages that dpkg has reported already."""
+    for folder in filterfalse(os.path.islink, folders):
+        for path in _matching(folder, *_PYTHON):
+            if path.is_relative_to(root / "usr/lib/python3/dist-packages"):
+                continue
+            fields = next(paragraphs(optional_text(path).replace("\r", "")))
+            if fields.get("Name") and fields.get("Version"):
+                texts = {
+                    "version": fields["Version"],
+                    "description": fields.get("Summary"),
+                    "vendor": fields.get("Author"),
+                }
+                yield package_row("pypi", fields["Name"], 0, location=f"/{path.relative_to(root)}", **texts)
+        for path in _matching(folder, *_NPM):
+            found = _json(path)[0]
+            if _text(found, "name") and _text(found, "version"):
+                texts = {"version": _text(found, "version"), "description": _text(found, "description")}
+                yield package_row(
+                    "npm", _text(found, "name"), 0, location=f"/{path.relative_to(root)}", **texts
+                )
+
+
+def read_browser_extensions(root: Path, on_cut: OnCut) -> Iterator[Columns]:
+    """The extensions of Firefox and of Chromium's family for each local user. Broken files are skipped."""
+    for entry in account_entries(root):
+        home = root / entry[5].lstrip("/")
+        for profile, row in _first(
+            chain(_chromium(home, on_cut), _firefox(home, on_cut)),
+            MAX_EXTENSIONS,
+            f"extensions of {home}",
+            on_cut,
+        ):
+            place = f"/{profile.relative_to(root)}"
+            yield row | {
+                "user_id": entry[2],
+                "browser_profile_path": place,
+                "browser_profile_name": profile.name,
+            }
+
+
+def _chromium(home: Path, on_cut: OnCut) -> Iterator[tuple[Path, Columns]]:
+    for browser, folder in _CHROMIUM:
+        for path in _first(
+            _matching(home / folder, "*/Extensions/*/*/manifest.json"),
+            MAX_EXTENSIONS,
+            f"extensions of {home}",
+            on_cut,
+        ):
+            manifest, content = _json(path)
+            row: Columns = {
+                "browser_name": browser,
+                "package_id": path.parents[1].name,
+                "package_name": _translated(manifest, "name", path.parent),
+                "package_description": _translated(manifest, "description", path.parent),
+                "package_version": _text(manifest, "version"),
+                "package_vendor": _text(manifest, "author") or UNKNOWN,
+                "package_path": str(path.parent),
+                "package_reference": _text(manifest, "update_url"),
+                "package_permissions": _text(manifest, "permissions"),
+                "file_hash_sha256": hashlib.sha256(content).hexdigest(),
+            }
+            if row["package_name"]:
+                yield path.parents[3], row
+
+
+def _translated(manifest: dict[str, Any], member: str, folder: Path) -> str:
+    """A text of the manifest; `__MSG_key__` refers to the messages of the default locale."""
+    text, locale = _text(manifest, member), _text(manifest, "default_locale")
+    if not text.startswith("__MSG_") or not locale.isidentifier():
+        return text
+    messages = {
+        key.lower(): value for key, value in _json(folder / "_locales" / locale / "messages.json")[0].items()
+    }
+    return _text(messages, text[6:-2].lower(), "message") or text
+
+
+def _firefox(home: Path, on_cut: OnCut) -> Iterator[tuple[Path, Columns]]:
+    for path in _first(
+        _matching(home, *(f"{each}/*/extensions.json" for each in _FIREFOX)),
+        MAX_EXTENSIONS,
+        f"profiles of {home}",
+        on_cut,
+    ):
+        addons = _json(path)[0].get("addons")
+        for addon in addons if isinstance(addons, list) else ():
+            if name := _text(addon, "defaultLocale", "name"):
+                row: Columns = {
+                    "browser_name": "firefox",
+                    "package_id": _text(addon, "id"),
+                    "package_name": name,
+                    "package_description": _text(addon, "defaultLocale", "description"),
+                    "package_version": _text(addon, "version"),
+                    "package_vendor": _text(addon, "defaultLocale", "creator") or UNKNOWN,
+                    "package_path": _text(addon, "path"),
+                    "package_reference": _text(addon, "sourceURI"),
+                    "package_permissions": _text(addon, "userPermissions", "permissions"),
+                    "package_type": _text(addon, "type"),
+                    "package_enabled": int(addon.get("active") is True),
+                }
+                yield path.parent, row
+
+
+def _matching(folder: Path, *patterns: str) -> Iterator[Path]:
+    return (folder / name for pattern in patterns for name in glob.iglob(pattern, root_dir=folder))
+
+
+def _json(path: Path) -> tuple[dict[str, Any], bytes]:
+    """The object in a file, and the file's bytes; both are empty for anything else."""
+    try:
+        content = read_regular(path)
+        return msgspec.json.decode(content.removeprefix(b"\xef\xbb\xbf"), type=dict[str, Any]), content
+    except (OSError, ValueError, RecursionError):
+        return {}, b""
+
+
+def _text(value: object, *members: str) -> str:
+    """The text, or the joined list of texts, below `members`; empty for any other shape."""
+    for member in members:
+        value = value.get(member) if isinstance(value, dict) else None
+    if isinstance(value, list):
+        value = ", ".join(each for each in value if isinstance(each, str))
+    return value[: MAX_TEXT_CHARS // 8] if isinstance(value, str) else ""  # a row has up to nine such texts

@@ -1,0 +1,97 @@
+"""Answers about `etc/ossec.conf`: the file, the running configuration, a check, and an upload."""
+
+from __future__ import annotations
+
+import asyncio
+
+from garrison.analysis.compile import compile_program
+from garrison.api.backend.dependencies import AnswerDependencies, items_answer
+from garrison.api.rpc import (
+    ConfigurationItems,
+    ItemList,
+    ReadConfiguration,
+    ReplaceConfiguration,
+    ShowLiveConfiguration,
+    ValidateConfiguration,
+)
+from garrison.config import xml_json
+from garrison.config.masked import masked_configuration
+from garrison.config.reader import load_manager, load_text
+from garrison.config.sections.reading import unrepaired
+from garrison.config.shown import live_part
+from garrison.config.uploaded import check_upload, short_text
+from garrison.config.xml import decode_xml
+from garrison.coordination.dispatcher import handler
+from garrison.core.errors import ConfigError, Refused, RuleError
+from garrison.core.files import write_atomic
+from garrison.core.rpc import Acknowledged, Document
+from garrison.pipeline.ruleset_store import is_last_good
+
+
+class ConfigurationAnswers:
+    """Questions about the node's configuration."""
+
+    def __init__(self, deps: AnswerDependencies) -> None:
+        self._deps = deps
+
+    @handler
+    async def _configuration(self, asked: ReadConfiguration) -> ConfigurationItems:
+        text = await asyncio.to_thread(load_text, self._deps.home.conf)
+        root = decode_xml(text, str(self._deps.home.conf))
+        shows = asked.shows_secrets
+        if asked.raw:
+            return ConfigurationItems(raw=text if shows else masked_configuration(text))
+        sections = xml_json.sections(root.named("ossec_config"), shows_secrets=shows)
+        name, field = asked.section, asked.field
+        if field is not None and name is None:
+            raise Refused("a field needs its section", 1307)
+        if name is None:
+            return ConfigurationItems([sections], 1)
+        if name not in sections:
+            raise Refused(f"<{name[:60]}> is not in the configuration", 1106)
+        found = sections[name]
+        if field is None:
+            return ConfigurationItems([{name: found}], 1)
+        if not isinstance(found, dict) or field not in found:
+            raise Refused(f"<{name}> has no {field[:60]}", 1103)
+        return ConfigurationItems([{name: {field: found[field]}}], 1)
+
+    @handler
+    async def _live_config(self, asked: ShowLiveConfiguration) -> Document:
+        return live_part(self._deps.config, asked.component, asked.configuration)
+
+    @handler
+    async def _validation(self, asked: ValidateConfiguration) -> ItemList:
+        faults = await asyncio.to_thread(self._faults)
+        if faults:
+            raise Refused(faults, 1908)
+        return items_answer([{"name": self._deps.node_name, "status": "OK"}])
+
+    def _faults(self) -> str:
+        try:
+            if errors := unrepaired(load_manager(self._deps.home).warnings):
+                return short_text(errors)
+            source = self._deps.read_ruleset()
+            if not is_last_good(self._deps.home, source):
+                compile_program(source, filters=False)
+        except (ConfigError, RuleError) as error:
+            return short_text(error.faults)
+        return ""
+
+    @handler
+    async def _set_configuration(self, asked: ReplaceConfiguration) -> Acknowledged:
+        text = asked.text
+        home, settings = self._deps.home, self._deps.settings
+        rules = settings.get("upload_configuration")
+        commands, may_change_eps = rules["remote_commands"], rules["limits"]["eps"]["allow"]
+        await asyncio.to_thread(
+            check_upload, text, home, self._deps.node_name, commands, may_change_eps=may_change_eps
+        )
+        await asyncio.to_thread(self._write, text)
+        return Acknowledged()
+
+    def _write(self, text: str) -> None:
+        conf = self._deps.home.conf
+        mode = conf.stat().st_mode & 0o777
+        write_atomic(conf.with_name("ossec.conf.bak"), conf.read_bytes(), mode)
+        write_atomic(conf, text.encode(), mode)

@@ -1,0 +1,53 @@
+"""Answers about enrollment: ports, password and certificate of this node, and whether it reaches an address."""
+
+from __future__ import annotations
+
+import asyncio
+
+from garrison.agent.enroll import password_in
+from garrison.api.backend.dependencies import AnswerDependencies
+from garrison.api.backend.reach_client import reach
+from garrison.api.backend.trust_client import enrollment_trust
+from garrison.api.rpc import (
+    CertificateCheck,
+    CheckCertificate,
+    EnrollmentAccess,
+    Reachability,
+    ReachAddress,
+    ShowEnrollment,
+)
+from garrison.config.reader import load_text
+from garrison.coordination.dispatcher import handler
+
+MAX_REACHING = 4
+"""Addresses tested at a time. Half of it delays the answers; twice as many let a caller open more connections at once."""
+
+
+class EnrollmentAnswers:
+    """Questions that help an operator to enroll agents."""
+
+    def __init__(self, deps: AnswerDependencies) -> None:
+        self._deps = deps
+        self._reaching = asyncio.Semaphore(MAX_REACHING)
+
+    @handler
+    async def _enrollment(self, asked: ShowEnrollment) -> EnrollmentAccess:
+        auth, path = self._deps.config.auth, self._deps.home.authd_pass
+        reveals = asked.reveal and path.is_file()
+        return EnrollmentAccess(
+            needs_password=auth.use_password,
+            password=password_in(await asyncio.to_thread(load_text, path)) if reveals else None,
+            agent_port=self._deps.config.agent_port,
+            enroll_port=auth.port,
+        )
+
+    @handler
+    async def _enrollment_trust(self, asked: CheckCertificate) -> CertificateCheck:
+        auth, root = self._deps.config.auth, self._deps.home.root
+        certificate, key = root / auth.ssl_manager_cert, root / auth.ssl_manager_key
+        return await asyncio.to_thread(enrollment_trust, certificate, key, asked.addresses)
+
+    @handler
+    async def _reach(self, asked: ReachAddress) -> Reachability:
+        async with self._reaching:
+            return await reach(asked.address, (self._deps.config.auth.port, self._deps.config.agent_port))

@@ -1,0 +1,147 @@
+"""Answers about the node itself: its services, its log, its ruleset; and its restart and reload."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import json
+import os
+import time
+import uuid
+from pathlib import Path
+from typing import Any
+
+from garrison.api.backend.dependencies import AnswerDependencies, items_answer
+from garrison.api.http.listing import ListOptions, list_page
+from garrison.api.nodes import log_lines
+from garrison.api.rpc import (
+    DescribeManager,
+    DigestRuleset,
+    ItemList,
+    ListDaemons,
+    LogItems,
+    Readiness,
+    ReadLog,
+    ReloadManager,
+    RestartManager,
+    RunLogTest,
+    ShowApiSettings,
+    ShowReadiness,
+    SummarizeLog,
+)
+from garrison.config.uploaded import MAX_SHOWN_FAULTS, short_text
+from garrison.coordination.dispatcher import handler
+from garrison.core import version
+from garrison.core.errors import ConfigError, Refused
+from garrison.core.rpc import Acknowledged, Document, convert, encode, plain
+from garrison.pipeline import logtest
+from garrison.pipeline.logtest import BadRequest
+
+SERVICES = (
+    "wazuh-agentlessd wazuh-analysisd wazuh-authd wazuh-csyslogd wazuh-monitord wazuh-execd wazuh-integratord "
+    "wazuh-logcollector wazuh-maild wazuh-remoted wazuh-reportd wazuh-syscheckd wazuh-clusterd wazuh-modulesd wazuh-db "
+    "wazuh-apid wazuh-dbd"
+)
+
+
+class NodeAnswers:
+    """Questions about the running node."""
+
+    def __init__(self, deps: AnswerDependencies) -> None:
+        self._deps = deps
+
+    @handler
+    async def _status(self, asked: ListDaemons) -> ItemList:
+        running = {part.name for part in self._deps.status().parts if part.running}
+        running |= {"wazuh-execd", "wazuh-modulesd", "wazuh-apid"}
+        return items_answer(
+            [{name: "running" if name in running else "stopped" for name in SERVICES.split()}]
+        )
+
+    @handler
+    async def _readiness(self, asked: ShowReadiness) -> Readiness:
+        status = self._deps.status()
+        if status.start_fault:
+            return Readiness(reasons=[status.start_fault])
+        return Readiness(reasons=[] if status.ready and status.open else status.closed or ["it is starting"])
+
+    @handler
+    async def _info(self, asked: DescribeManager) -> ItemList:
+        local = time.localtime(self._deps.clock.now().timestamp())
+        found = {
+            "path": str(self._deps.home.root),
+            "version": f"v{version.PROTOCOL}",
+            "type": "server",
+            "max_agents": "unlimited",
+            "openssl_support": "yes",
+            "tz_offset": time.strftime("%z", local),
+            "tz_name": time.strftime("%Z", local),
+            "uuid": str(uuid.uuid5(uuid.NAMESPACE_DNS, self._deps.config.cluster.name)),
+        }
+        return items_answer([found])
+
+    @handler
+    async def _api_config(self, asked: ShowApiSettings) -> Document:
+        return dict(self._deps.settings.api)
+
+    @handler
+    async def _restart(self, asked: RestartManager) -> Acknowledged:
+        self._deps.restart()
+        return Acknowledged()
+
+    @handler
+    async def _reload(self, asked: ReloadManager) -> ItemList:
+        try:
+            found = await self._deps.reload()
+        except ConfigError as error:
+            raise Refused(short_text(error.faults), 1914) from error
+        lines = list(found.faults[:MAX_SHOWN_FAULTS])
+        if more := len(found.faults) - len(lines):
+            lines.append(f"and {more} more; garrison check-rules lists them all")
+        lines += [f"<{name}> needs a restart" for name in found.needs_restart]
+        return items_answer(lines)
+
+    async def _log_items(self) -> tuple[list[dict[str, Any]], bool]:
+        path = self._deps.home.ossec_log
+        if not path.is_file():
+            raise Refused("there is no log file", 1020)
+        return await asyncio.to_thread(_last_items, path)
+
+    @handler
+    async def _logs(self, asked: ReadLog) -> LogItems:
+        options = convert(plain(asked), ListOptions)
+        items, is_cut = await self._log_items()
+        found = log_lines.filtered(items, asked.tag, asked.level)
+        page = list_page(found[::-1], options, log_lines.SHAPE, self._deps.clock.now())
+        return LogItems(page.items, page.total, is_cut)
+
+    @handler
+    async def _logs_summary(self, asked: SummarizeLog) -> LogItems:
+        items, is_cut = await self._log_items()
+        counts = log_lines.summary(items)
+        return LogItems(counts, len(counts), is_cut)
+
+    @handler
+    async def _ruleset_digest(self, asked: DigestRuleset) -> str:
+        files = await self._deps.shared.on_disk()
+        own = sorted(pair for pair in files.items() if not pair[0].startswith("etc/shared/"))
+        return hashlib.sha256(json.dumps(own).encode()).hexdigest()
+
+    @handler
+    async def _logtest(self, asked: RunLogTest) -> Document:
+        if self._deps.logtest is None:
+            raise Refused("the log test is switched off in this node (<rule_test>)", 7000)
+        try:
+            return await self._deps.logtest.answer(logtest.read_request(encode(asked)))
+        except BadRequest as error:
+            return logtest.failure(error.code, error.message)
+
+
+def _last_items(path: Path) -> tuple[list[dict[str, Any]], bool]:
+    """Return the items at the end of a log, and whether the file has older lines."""
+    with path.open("rb") as file:
+        size = os.fstat(file.fileno()).st_size
+        file.seek(max(0, size - log_lines.MAX_BYTES))
+        text = file.read(log_lines.MAX_BYTES).decode("utf-8", "replace")
+    is_cut = size > log_lines.MAX_BYTES or len(text.splitlines()) > log_lines.MAX_LINES
+    return log_lines.read_lines(text), is_cut

@@ -1,0 +1,83 @@
+"""Answers with the node's statistics: events and alerts by hour, figures of the daemons, and metrics."""
+
+from __future__ import annotations
+
+from datetime import date
+
+from garrison.api.backend.dependencies import AnswerDependencies, items_answer
+from garrison.api.nodes import statistics
+from garrison.api.rpc import (
+    ItemList,
+    MetricFigures,
+    ShowAnalysisFigures,
+    ShowChannelFigures,
+    ShowDaemonFigures,
+    ShowDayFigures,
+    ShowHourlyMeans,
+    ShowMetrics,
+    ShowWeeklyMeans,
+)
+from garrison.coordination.dispatcher import handler
+from garrison.core.errors import Refused
+
+TIME_FORMAT = "%Y-%m-%dT%H:%M:%S+00:00"
+
+
+class StatisticsAnswers:
+    """Questions about the node's figures. `sample` counts events between two questions."""
+
+    def __init__(self, deps: AnswerDependencies) -> None:
+        self._deps = deps
+        self._started = deps.clock.now().strftime(TIME_FORMAT)
+        self._events = self._alerts = 0
+
+    async def sample(self) -> None:
+        """Add the events and alerts since the last sample to the present hour."""
+        status = self._deps.status()
+        events, alerts = status.events, status.alerts
+        self._deps.hours.note(events - self._events, alerts - self._alerts, self._deps.clock.now())
+        self._events, self._alerts = events, alerts
+
+    @handler
+    async def _daemon_stats(self, asked: ShowDaemonFigures) -> ItemList:
+        at = self._deps.clock.now().strftime(TIME_FORMAT)
+        wanted = asked.daemons_list or statistics.DAEMONS
+        found = {
+            each["name"]: each for each in statistics.daemon_stats(self._deps.status(), self._started, at)
+        }
+        return items_answer([found[name] for name in wanted if name in found])
+
+    @handler
+    async def _stats(self, asked: ShowDayFigures) -> ItemList:
+        await self.sample()
+        text = asked.date
+        try:
+            day = date.fromisoformat(text) if text else self._deps.clock.now().date()
+        except ValueError as error:
+            raise Refused(f"'{text}' is no date", 1412) from error
+        found = self._deps.hours.of_day(day)
+        if not found:
+            raise Refused("there are no statistics for that day", 1308)
+        return items_answer(found)
+
+    @handler
+    async def _hourly(self, asked: ShowHourlyMeans) -> ItemList:
+        await self.sample()
+        return items_answer([self._deps.hours.hourly()])
+
+    @handler
+    async def _weekly(self, asked: ShowWeeklyMeans) -> ItemList:
+        await self.sample()
+        return items_answer(self._deps.hours.weekly())
+
+    @handler
+    async def _analysisd_stats(self, asked: ShowAnalysisFigures) -> ItemList:
+        return items_answer([statistics.analysisd_stats(self._deps.status())])
+
+    @handler
+    async def _remoted_stats(self, asked: ShowChannelFigures) -> ItemList:
+        return items_answer([statistics.remoted_stats(self._deps.status())])
+
+    @handler
+    async def _metrics(self, asked: ShowMetrics) -> MetricFigures:
+        return await self._deps.figures()

@@ -1,0 +1,51 @@
+"""Answers calls of the API that tools on this host send through the control socket.
+
+An account that reaches the socket administers the node already, so it needs no token. It gets every right except those
+on users and roles.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from garrison.api.http.application import Application
+from garrison.api.http.request import RequestHead
+from garrison.api.http.routes import JSON, RESULT
+from garrison.api.security.accounts import Caller
+from garrison.api.security.model import User
+from garrison.api.security.rights import Rights
+from garrison.cluster.control.client import CallApi
+from garrison.coordination.dispatcher import handler
+from garrison.core.errors import Refused
+from garrison.core.rpc import encode, parse
+
+
+class ToolAnswers:
+    """Passes the calls on to the node's API."""
+
+    def __init__(self, application: Application) -> None:
+        self._application = application
+
+    @handler
+    async def _call(self, asked: CallApi) -> tuple[int, Any]:
+        path, _, query = asked.target.partition("?")
+        route = self._application.router.find(path)[0].get(asked.method)
+        if route and (
+            route.path.startswith("/security") or RESULT not in route.content_types or not route.actions
+        ):
+            raise Refused(f"{route.method} {route.path} needs a token: call it over HTTPS", 4000)
+
+        async def read_body(max_bytes: int) -> bytes:
+            return b"" if asked.body is None else encode(asked.body)  # the socket has limited its size
+
+        head = RequestHead(
+            method=asked.method,
+            path=path,
+            query=query,
+            headers={"content-type": JSON},
+            address="",
+            is_counted=False,
+        )
+        caller = Caller(User(id=0, name=asked.asked_by, password=""), (), Rights([], "black"), is_local=True)
+        reply = await self._application.answer(head, read_body, caller)
+        return reply.status, parse(reply.body)

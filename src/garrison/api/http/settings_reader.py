@@ -1,0 +1,152 @@
+"""Loads `api/configuration/api.yaml`, `security/security.yaml` and the server's certificate from a node's home."""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+import socket
+import ssl
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import yaml
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import rsa
+from cryptography.x509.oid import NameOID
+
+from garrison.api.http.settings import ApiSettings, read_settings
+from garrison.config.home import Home
+from garrison.core.errors import ConfigError, Fault
+from garrison.core.files import write_atomic
+
+FOLDER = "api/configuration"
+MAX_FILE_BYTES = 1 << 20
+"""Half of it refuses very large files; twice as many let a wrong file take more memory at the start."""
+
+DAYS = 365
+"""Lifetime of the certificate. Halving it needs a renewal twice a year; doubling it helps a thief of the key for
+longer."""
+
+
+_MIN_TLS = {"tlsv1": ssl.TLSVersion.TLSv1, "tlsv1.1": ssl.TLSVersion.TLSv1_1}
+
+
+def api_yaml(root: Path) -> Path:
+    """The path of the API's configuration. A node without this file serves no API."""
+    return Home(root).api_yaml
+
+
+def security_yaml(root: Path) -> Path:
+    """The path of the initial security configuration."""
+    return root / FOLDER / "security" / "security.yaml"
+
+
+def load_settings(root: Path) -> ApiSettings:
+    """The settings of the home `root`; `ConfigError` with all faults of both files."""
+    api, security = api_yaml(root), security_yaml(root)
+    return read_settings(_document(api), _document(security), str(api), str(security))
+
+
+def load_command_rules(root: Path) -> Mapping[str, Any]:
+    """The commands that uploaded configurations may contain; an empty table when the API's files have faults."""
+    try:
+        rules: Mapping[str, Any] = load_settings(root).get("upload_configuration")["remote_commands"]
+    except ConfigError:
+        return {}
+    return rules
+
+
+def _document(path: Path) -> Any:
+    if not path.is_file():
+        return None
+    try:
+        with path.open("rb") as file:
+            text = file.read(MAX_FILE_BYTES + 1)
+        if len(text) > MAX_FILE_BYTES:
+            raise ConfigError([_fault(path, "the file is too large", f"at most {MAX_FILE_BYTES} bytes")])
+        return yaml.safe_load(text)
+    except OSError as error:
+        raise ConfigError([_fault(path, error.strerror or str(error), "a readable file")]) from error
+    except (yaml.YAMLError, UnicodeDecodeError, RecursionError, ValueError) as error:
+        mark = getattr(error, "problem_mark", None)
+        line = mark.line + 1 if mark is not None else 0
+        raise ConfigError([_fault(path, "not YAML", "key: value", line)]) from error
+
+
+def _fault(path: Path, found: str, expected: str, line: int = 0) -> Fault:
+    return Fault(path=str(path), line=line, found=found, expected=expected)
+
+
+def ensure_certificate(root: Path, settings: ApiSettings, now: datetime) -> tuple[Path, Path]:
+    """The paths of certificate and key; both are created (mode 0400) when neither exists. Source: spec/api.md 1.1."""
+    folder = root / FOLDER / "ssl"
+    certificate, key = folder / settings.get("https.cert"), folder / settings.get("https.key")
+    if not certificate.exists() and not key.exists():
+        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        certificate_pem, key_pem = _make_certificate(now, _names(settings))
+        write_atomic(key, key_pem, 0o400)
+        write_atomic(certificate, certificate_pem, 0o400)
+    return certificate, key
+
+
+def _names(settings: ApiSettings) -> list[x509.GeneralName]:
+    """The names for the certificate: localhost, the host name, and the addresses that the API listens on."""
+    found: list[x509.GeneralName] = [x509.DNSName("localhost")]
+    host = socket.gethostname()
+    if re.fullmatch(r"[A-Za-z0-9.-]{1,250}", host) and host != "localhost":
+        found.append(x509.DNSName(host))
+    for each in settings.get("host"):
+        try:
+            address = ipaddress.ip_address(each)
+        except ValueError:
+            continue
+        if not address.is_unspecified:
+            found.append(x509.IPAddress(address))
+    return found
+
+
+def _make_certificate(now: datetime, names: list[x509.GeneralName]) -> tuple[bytes, bytes]:
+    key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
+    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "garrison-api")])
+    certificate = (
+        x509.CertificateBuilder()
+        .subject_name(name)
+        .issuer_name(name)
+        .public_key(key.public_key())
+        .serial_number(x509.random_serial_number())
+        .not_valid_before(now - timedelta(days=1))
+        .not_valid_after(now + timedelta(days=DAYS))
+        .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+        .add_extension(x509.SubjectAlternativeName(names), critical=False)
+        .sign(key, hashes.SHA256())
+    )
+    key_pem = key.private_bytes(
+        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+    )
+    return certificate.public_bytes(serialization.Encoding.PEM), key_pem
+
+
+def tls_context(root: Path, settings: ApiSettings, now: datetime) -> ssl.SSLContext | None:
+    """The TLS context of the API's port; None when TLS is off. `ConfigError` when files or settings do not work."""
+    if not settings.get("https.enabled"):
+        return None
+    certificate, key = ensure_certificate(root, settings, now)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.minimum_version = _MIN_TLS.get(settings.get("https.ssl_protocol").lower(), ssl.TLSVersion.TLSv1_2)
+    context.options |= ssl.OP_NO_RENEGOTIATION | ssl.OP_NO_COMPRESSION
+    context.set_alpn_protocols(["http/1.1"])
+    try:
+        if settings.get("https.ssl_ciphers"):
+            context.set_ciphers(settings.get("https.ssl_ciphers"))
+        context.load_cert_chain(certificate, key)
+        if settings.get("https.use_ca"):
+            context.load_verify_locations(root / FOLDER / "ssl" / settings.get("https.ca"))
+            context.verify_mode = ssl.CERT_REQUIRED
+    except (ssl.SSLError, OSError) as error:
+        found = f"the API's TLS settings do not work: {error.strerror or error}"
+        expected = "a certificate with its key (PEM), known ciphers, a readable CA file"
+        raise ConfigError([_fault(certificate, found, expected)]) from error
+    return context

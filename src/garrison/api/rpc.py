@@ -1,0 +1,300 @@
+"""The questions of the API to a node, which may be the called one. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Annotated, Any
+
+from msgspec import Meta, Struct
+
+from garrison.alerts.tally import AlertCounts
+from garrison.api.http.listing import DEFAULT_LIMIT
+from garrison.cluster.rpc.nodes import OwnStatus
+from garrison.core.rpc import (
+    Acknowledged,
+    Count,
+    Document,
+    Question,
+    SignedQuestion,
+    Via,
+    row,
+    text_limit,
+)
+
+WITHIN_S = 10.0
+"""Time for a node's answer. Halved, a busy node counts as failed; doubled, a node that hangs holds callers longer."""
+
+LOG_TEST_WITHIN_S = 30.0
+"""Halved, the first log of a session fails while a large ruleset is compiled; doubled, a node that hangs holds callers
+longer."""
+
+FILE_WITHIN_S = 60.0
+"""Halving it fails for large rulesets, which the master compiles first; doubling it holds callers of a hung master."""
+
+TRUST_WITHIN_S = 3.0
+"""Halving it takes slow nodes for silent ones; doubling it delays the commands while a node hangs."""
+
+MAX_CONFIGURATION_CHARS = 4 << 20
+"""Halving it refuses configurations with very many groups of options; doubling it doubles the memory of a check."""
+
+MAX_ADDRESSES = 256
+"""Addresses in one question. Half of it is too few for large clusters; twice as many double the checks of one call."""
+
+MAX_EVENTS, MAX_EVENT_BYTES = 100, 65535
+"""The limits of `POST /events` in 4.x. Half refuses its clients; twice holds up the agents' events for longer."""
+
+MAX_OTLP_RECORDS, MAX_OTLP_BYTES = 10_000, 4 << 20
+"""One request, unpacked. Half refuses the collector's default batch of 8,192 records; twice takes more memory."""
+
+
+class ItemList(Struct, frozen=True):
+    """Items in the form of the stock API, and their number before paging."""
+
+    items: Sequence[Any]
+    total: int
+
+
+@row("status", Via.API, WITHIN_S)
+class ListDaemons(Question[ItemList], frozen=True):
+    """Return the state of each 4.x daemon."""
+
+
+@row("info", Via.API, WITHIN_S)
+class DescribeManager(Question[ItemList], frozen=True):
+    """Return the node's version, folder and time zone."""
+
+
+class Readiness(Struct, frozen=True):
+    """The reasons why a node takes no agents; none when it takes them."""
+
+    reasons: Sequence[str]
+
+
+@row("readiness", Via.API, WITHIN_S)
+class ShowReadiness(Question[Readiness], frozen=True):
+    """Return whether the node takes agents."""
+
+
+@row("api_config", Via.API, WITHIN_S)
+class ShowApiSettings(Question[Document], frozen=True):
+    """Return the node's `api.yaml` with all defaults."""
+
+
+@row("restart", Via.API, WITHIN_S)
+class RestartManager(Question[Acknowledged], frozen=True):
+    """Restart the node after the answer is sent."""
+
+
+@row("reload", Via.API, WITHIN_S)
+class ReloadManager(Question[ItemList], frozen=True):
+    """Apply changed files; return one text for each fault and each section that needs a restart."""
+
+
+class LogItems(ItemList, frozen=True):
+    """Items from the end of `ossec.log`. With `is_cut`, the file has older lines that were not read."""
+
+    is_cut: bool = False
+
+
+@row("logs", Via.API, WITHIN_S)
+class ReadLog(Question[LogItems], frozen=True):
+    """Return one page of the end of `ossec.log`. The members after `level` are those of `ListOptions`."""
+
+    tag: str | None = None
+    level: str | None = None
+    offset: Annotated[int, Meta(ge=0)] = 0  # the API allows more than 64 bits
+    limit: Count = DEFAULT_LIMIT
+    sort: str = ""
+    search: str = ""
+    select: tuple[str, ...] = ()
+    q: str = ""
+    distinct: bool = False
+
+
+@row("logs_summary", Via.API, WITHIN_S)
+class SummarizeLog(Question[LogItems], frozen=True):
+    """Count the lines at the end of `ossec.log` by tag and level."""
+
+
+@row("ruleset_digest", Via.API, WITHIN_S)
+class DigestRuleset(Question[str], frozen=True):
+    """Return one digest of all custom rules, decoders and lists."""
+
+
+@row("logtest", Via.API, LOG_TEST_WITHIN_S)
+class RunLogTest(Question[Document], frozen=True):
+    """Return the reply to a request in the stock log test's protocol."""
+
+    command: str
+    parameters: Document
+
+
+@row("ingest", Via.API, WITHIN_S)
+class IngestEvents(Question[Acknowledged], frozen=True):
+    """Analyze logs, and answer when they are written. `Refused` 6005 when the caller must try again later."""
+
+    events: Annotated[Sequence[Annotated[str, Meta(max_length=MAX_EVENT_BYTES)]], Meta(max_length=MAX_EVENTS)]
+
+
+@row("ingest_logs", Via.API, WITHIN_S)
+class IngestLogs(Question[Acknowledged], frozen=True):
+    """As `IngestEvents`, for pairs of location and text, and without a limit of calls."""
+
+    logs: Annotated[
+        Sequence[
+            tuple[Annotated[str, Meta(max_length=256)], Annotated[str, Meta(max_length=MAX_EVENT_BYTES)]]
+        ],
+        Meta(max_length=MAX_OTLP_RECORDS),
+    ]
+
+
+class ConfigurationItems(ItemList, frozen=True):
+    """Sections of `ossec.conf` as items, or its text in `raw`."""
+
+    items: Sequence[Any] = ()
+    total: int = 0
+    raw: str | None = None
+
+
+@row("configuration", Via.API, WITHIN_S)
+class ReadConfiguration(Question[ConfigurationItems], frozen=True):
+    """Return `ossec.conf`, one section of it, or one field of a section."""
+
+    section: str | None = None
+    field: str | None = None
+    raw: bool = False
+    shows_secrets: bool = False
+
+
+@row("live_config", Via.API, WITHIN_S)
+class ShowLiveConfiguration(Question[Document], frozen=True):
+    """Return a part of the configuration in use, as the stock API names it."""
+
+    component: Annotated[str, text_limit(64)]
+    configuration: Annotated[str, text_limit(64)]
+
+
+@row("validation", Via.API, WITHIN_S)
+class ValidateConfiguration(Question[ItemList], frozen=True):
+    """Check the configuration and the ruleset on the disk; `Refused` 1908 has the faults."""
+
+
+@row("set_configuration", Via.API, FILE_WITHIN_S)
+class ReplaceConfiguration(Question[Acknowledged], frozen=True):
+    """Replace `etc/ossec.conf` after a check; the old file stays as `ossec.conf.bak`."""
+
+    text: Annotated[str, text_limit(MAX_CONFIGURATION_CHARS)]
+
+
+@row("change_file_here", Via.CALL, FILE_WITHIN_S)
+class ChangeSharedFile(SignedQuestion[Acknowledged], frozen=True):
+    """Make the master check and publish a file. `digest` names its content in the engine; None deletes the file."""
+
+    path: Annotated[str, text_limit(500)]
+    digest: Annotated[str, text_limit(64)] | None = None
+    wanted: Annotated[str, text_limit(4096)] = ""
+    """The preconditions, separated by spaces."""
+
+
+@row("daemon_stats", Via.API, WITHIN_S)
+class ShowDaemonFigures(Question[ItemList], frozen=True):
+    """Return the figures of these 4.x daemons, or of all."""
+
+    daemons_list: Sequence[str] = ()
+
+
+@row("stats", Via.API, WITHIN_S)
+class ShowDayFigures(Question[ItemList], frozen=True):
+    """Return events and alerts by hour on an ISO date; by default today."""
+
+    date: Annotated[str, text_limit(10)] = ""
+
+
+@row("hourly", Via.API, WITHIN_S)
+class ShowHourlyMeans(Question[ItemList], frozen=True):
+    """Return the mean number of events by hour of the day."""
+
+
+@row("weekly", Via.API, WITHIN_S)
+class ShowWeeklyMeans(Question[ItemList], frozen=True):
+    """Return the same for each day of the week."""
+
+
+@row("analysisd_stats", Via.API, WITHIN_S)
+class ShowAnalysisFigures(Question[ItemList], frozen=True):
+    """Return the deprecated figures of the analysis."""
+
+
+@row("remoted_stats", Via.API, WITHIN_S)
+class ShowChannelFigures(Question[ItemList], frozen=True):
+    """Return the deprecated figures of the agents' port."""
+
+
+class MetricFigures(Struct, kw_only=True, frozen=True):
+    """A node's status, and its further figures; `api.nodes.metrics` describes each."""
+
+    status: OwnStatus
+    alerts: AlertCounts
+    uptime_s: float
+    is_master: bool
+    lease_changes: int
+    takes_writes: bool
+    engine_lag: Mapping[str, int]
+    agents_by_status: Mapping[str, int]
+    waiting_bytes: int
+    logged: Mapping[str, int]
+    started_at: float = 0.0
+    disks: Mapping[str, tuple[int, int]] = {}
+    """Folder -> free bytes and size of its file system."""
+    resident_bytes: Mapping[str, int] = {}
+    host_memory: Mapping[str, int] = {}
+
+
+@row("metrics", Via.API, WITHIN_S)
+class ShowMetrics(Question[MetricFigures], frozen=True):
+    """Return the figures for `/metrics`."""
+
+
+class EnrollmentAccess(Struct, frozen=True):
+    """The ports of a node, and the enrollment password, which all nodes share."""
+
+    needs_password: bool
+    password: str | None
+    agent_port: int
+    enroll_port: int
+
+
+@row("enrollment", Via.API, WITHIN_S)
+class ShowEnrollment(Question[EnrollmentAccess], frozen=True):
+    """Return the node's settings for new agents; the password only with `reveal`."""
+
+    reveal: bool = False
+
+
+class CertificateCheck(Struct, frozen=True):
+    """The certificates (PEM) that sign a node's own, the asked addresses that it names, and why agents refuse it."""
+
+    trusted: str
+    named: Sequence[str]
+    fault: str
+
+
+@row("enrollment_trust", Via.API, TRUST_WITHIN_S)
+class CheckCertificate(Question[CertificateCheck], frozen=True):
+    """Check the certificate that the node's enrollment shows."""
+
+    addresses: Annotated[Sequence[Annotated[str, text_limit(253)]], Meta(max_length=MAX_ADDRESSES)]
+
+
+class Reachability(Struct, frozen=True):
+    """The resolved addresses, and port -> `open`, `refused`, `silent` or `unreachable`."""
+
+    addresses: Sequence[str]
+    ports: Mapping[str, str]
+
+
+@row("reach", Via.API, WITHIN_S)
+class ReachAddress(Question[Reachability], frozen=True):
+    """Test an address on the two ports that agents need. Callers cannot choose other ports."""
+
+    address: Annotated[str, text_limit(253)]

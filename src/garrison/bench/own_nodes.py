@@ -1,0 +1,227 @@
+"""Creates, starts and stops manager nodes for one run.
+
+Each node has its own loopback address, is a member of the engine, and can become the master.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import secrets
+import shutil
+import signal
+import socket
+import subprocess
+import time
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from garrison.bench.options import AGENT_PORT, CONSOLE_PORT, ENROLL_PORT, BenchmarkTarget
+from garrison.cluster.control.client import ask
+from garrison.cluster.rpc.nodes import ShowOwnStatus
+from garrison.config.internal import LOCAL_FILE
+from garrison.core.errors import GarrisonError, Refused
+from garrison.core.process import python_command
+
+GARRISON = python_command("garrison.cli.main")
+START_TIMEOUT_S = 120.0
+"""Half may fail for a node with a large ruleset; twice delays the report of a node that hangs."""
+END_TIMEOUT_S = 60.0
+"""Half may kill a node that still writes alerts; twice delays the end of a run with a node that hangs."""
+ENGINE_PORTS = (1516, 1517)
+API_PORT = 55000
+NO_LIMIT = "access:\n  max_request_per_minute: 0\n"
+"""A benchmark sends more requests than a user, so the rate limit is off."""
+
+
+@dataclass(slots=True)
+class OwnNode:
+    """One node and its process."""
+
+    name: str
+    address: str
+    home: Path
+    process: subprocess.Popen[bytes] | None = None
+
+    def start(self) -> None:
+        """Start the node's process, without waiting until it is ready."""
+        with (self.home / "logs/terminal.log").open("ab") as output:
+            self.process = subprocess.Popen(
+                [*GARRISON, "node", "--home", str(self.home)],
+                stdout=output,
+                stderr=output,
+                start_new_session=True,
+            )
+
+    @property
+    def pid(self) -> int:
+        """Its process id."""
+        assert self.process is not None
+        return self.process.pid
+
+    def kill(self) -> None:
+        """Kill node and engine member, as when a host fails."""
+        pids = [self.pid]
+        engine = self.home / "queue/engine/engine.pid"
+        if engine.is_file():
+            pids.append(int(engine.read_text()))
+        for pid in pids:
+            os.kill(pid, signal.SIGKILL)
+        assert self.process is not None
+        self.process.wait(10)
+
+    def stop(self) -> None:
+        """Stop the node; kill it when that takes too long."""
+        if self.process is None or self.process.poll() is not None:
+            return
+        self.process.terminate()
+        try:
+            self.process.wait(END_TIMEOUT_S)
+        except subprocess.TimeoutExpired:
+            self.kill()
+
+    def is_ready(self) -> bool:
+        """Return True when the node accepts agents; raises `Refused` with its output when it has ended."""
+        if self.process is None or self.process.poll() is not None:
+            log = self.home / "logs/terminal.log"
+            raise Refused(f"{self.name} did not start:\n{log.read_text(errors='replace')[-2000:]}")
+        try:
+            return ask(self.home, ShowOwnStatus()).ready
+        except GarrisonError:
+            return False
+
+
+@dataclass(slots=True, kw_only=True)
+class OwnNodes:
+    """All nodes of a run. `settings` are internal options, `component.option=number`."""
+
+    folder: Path
+    count: int
+    ruleset: Path | None = None
+    logall: bool = False
+    settings: tuple[str, ...] = ()
+    nodes: list[OwnNode] = field(default_factory=list)
+    _ports: tuple[int, ...] = ()
+
+    def lay_out(self) -> None:
+        """Create a home folder for each node."""
+        if self.count == 2:
+            raise Refused("--nodes 2: two nodes cannot form a majority; use 1 or 3")
+        block = f"127.{100 + os.getpid() % 100}.{time.monotonic_ns() // 1000 % 250 + 1}"
+        addresses = [f"{block}.{number + 1}" for number in range(self.count)]
+        self._ports = free_ports(addresses)
+        key = secrets.token_hex(16)
+        for number, address in enumerate(addresses):
+            name = f"bench-{number + 1}"
+            home = self.folder / name
+            self._init(name, home, address, ",".join(addresses), key)
+            if self.ruleset is not None:
+                use_ruleset(home, self.ruleset)
+            if self.settings:
+                (home / "etc" / LOCAL_FILE).write_text("".join(f"{line}\n" for line in self.settings))
+            self.nodes.append(OwnNode(name, address, home))
+
+    def _init(self, name: str, home: Path, address: str, members: str, key: str) -> None:
+        agent_port, enroll_port, port, engine_port, api_port, console_port = self._ports
+        words = [
+            *GARRISON, "init", "manager", "--home", str(home), "--node-name", name, "--node-type", "master",
+            "--bind", address, "--nodes", members, "--key", key, "--port", str(port),
+            "--engine-port", str(engine_port), "--agent-port", str(agent_port), "--enroll-port", str(enroll_port),
+            "--api-port", str(api_port), "--console-port", str(console_port), "--no-password",
+        ]  # fmt: skip
+        if self.logall:
+            words.append("--logall")
+        done = subprocess.run(words, capture_output=True, text=True, timeout=60, check=False)
+        if done.returncode != 0:
+            raise Refused(f"a home folder could not be created in {self.folder}: {done.stderr.strip()}")
+        with (home / "api/configuration/api.yaml").open("a") as file:
+            file.write(NO_LIMIT)
+
+    async def start(self) -> float:
+        """Start all nodes; return the seconds until all are ready."""
+        began = time.monotonic()
+        for node in self.nodes:
+            node.start()
+        for node in self.nodes:
+            await until_ready(node)
+        return time.monotonic() - began
+
+    def targets(self) -> tuple[BenchmarkTarget, ...]:
+        """Return the nodes as targets of a scenario."""
+        return tuple(
+            BenchmarkTarget(
+                address=node.address,
+                agent_port=self._ports[0],
+                enroll_port=self._ports[1],
+                home=node.home,
+                alerts=node.home / "logs/alerts/alerts.json",
+                pids=(node.pid,),
+                console=(node.address, self._ports[5]),
+            )
+            for node in self.nodes
+        )
+
+    def end(self, *, keep: bool) -> None:
+        """Stop all nodes, and delete their folders unless `keep`."""
+        for node in self.nodes:
+            node.stop()
+        if not keep:
+            shutil.rmtree(self.folder, ignore_errors=True)
+
+
+async def until_ready(node: OwnNode) -> None:
+    """Wait until the node is ready; raises `Refused` after START_TIMEOUT_S."""
+    deadline = time.monotonic() + START_TIMEOUT_S
+    while not await asyncio.to_thread(node.is_ready):
+        if time.monotonic() > deadline:
+            raise Refused(f"{node.name} was not ready within {START_TIMEOUT_S:g} s; see {node.home}/logs")
+        await asyncio.sleep(0.05)
+
+
+def use_ruleset(home: Path, folder: Path) -> None:
+    """Replace the node's starter ruleset with that of `folder` (decoders/, rules/, lists/)."""
+    if not (folder / "rules").is_dir() or not (folder / "decoders").is_dir():
+        raise Refused(f"--ruleset {folder}: this folder needs decoders/ and rules/")
+    for name in ("decoders", "rules"):
+        shutil.rmtree(home / "ruleset" / name)
+        shutil.copytree(folder / name, home / "ruleset" / name, copy_function=shutil.copyfile)
+    lists = folder / "lists"
+    names = []
+    for path in sorted(lists.rglob("*")) if lists.is_dir() else []:
+        if path.is_file() and path.suffix != ".cdb":
+            copy = home / "etc/lists" / path.relative_to(lists)
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(path, copy)
+            names.append(str(copy.relative_to(home)))
+    conf = home / "etc/ossec.conf"
+    entries = "".join(f"    <list>{name}</list>\n" for name in names)
+    conf.write_text(conf.read_text().replace("  </ruleset>", f"{entries}  </ruleset>", 1))
+    for each in (home / "ruleset", home / "etc/lists"):
+        for path in (each, *each.rglob("*")):
+            path.chmod(0o750 if path.is_dir() else 0o640)
+
+
+def free_ports(addresses: list[str]) -> tuple[int, ...]:
+    """Return free ports for agents, enrollment, engine (two), API and console; the usual ones if they are free."""
+    wanted = (AGENT_PORT, ENROLL_PORT, *ENGINE_PORTS, API_PORT, CONSOLE_PORT)
+    if all(is_free(address, port) for address in addresses for port in wanted):
+        return wanted
+    probes = [socket.socket() for _ in wanted]
+    try:
+        for probe in probes:
+            probe.bind((addresses[0], 0))
+        return tuple(int(probe.getsockname()[1]) for probe in probes)
+    finally:
+        for probe in probes:
+            probe.close()
+
+
+def is_free(address: str, port: int) -> bool:
+    """Return True when no process uses the port."""
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((address, port))
+        except OSError:
+            return False
+    return True

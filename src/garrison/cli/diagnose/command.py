@@ -1,0 +1,196 @@
+"""`garrison diagnose`: writes configuration, logs, figures and versions of a node or an agent into one archive.
+
+Only the files that this module names are read. The node need not run, and its configuration may be broken.
+"""
+
+from __future__ import annotations
+
+import argparse
+import io
+import json
+import os
+import platform
+import re
+import shutil
+import tarfile
+import time
+from collections.abc import Callable, Iterator
+from functools import partial
+from importlib import metadata
+from pathlib import Path
+
+import yaml
+
+from garrison.cli.diagnose.redaction import Redactor, hidden_values
+from garrison.cluster.control.client import add_home_option, exchange, find_home
+from garrison.config.home import Home
+from garrison.config.reader import load_agent, load_kind, load_manager, load_text
+from garrison.config.xml import decode_xml, encode_element
+from garrison.core import version
+from garrison.core.errors import ConfigError, GarrisonError, Refused, error_text
+
+MAX_LOG_BYTES = 2 << 20
+"""The end of each log. Halved, the start of a fault is missing more often; doubled, nobody can read it before sending."""
+ANSWER_WITHIN_S = 15.0
+"""Halved, the status of a cluster with silent nodes is missing; doubled, a node that hangs delays the archive."""
+
+CONFIGURATIONS = ("etc/ossec.conf", "etc/pushed/*.conf", "etc/shared/agent.conf", "etc/shared/*/agent.conf")
+LOGS = ("ossec.log", "ossec.json", "cluster.log", "engine.log", "api.log", "garrison.out")
+STATES = ("queue/formats.json", "var/run/wazuh-agentd.state")
+FIGURES = ("status", "cluster_status", "terms", "history")
+"""Questions by name. Their answers stay undecoded, so that those of another release are complete too."""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the options of `garrison diagnose`."""
+    parser.add_argument(
+        "file",
+        nargs="?",
+        type=Path,
+        metavar="FILE",
+        help="the new archive (default: garrison-diagnose-TIME.tar.gz)",
+    )
+    parser.add_argument("--without-logs", action="store_true", help="leave the logs out")
+    add_home_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Write the archive. A part that cannot be read is named in `missing.txt`."""
+    home = Home(find_home(options.home))
+    if not home.conf.is_file():
+        raise Refused(f"{home.root} is not a home folder: give --home, or set GARRISON_HOME")
+    redactor = Redactor(_secrets(home))
+    texts, missing = {}, []
+    for name, read in _parts(home, redactor, has_logs=not options.without_logs):
+        try:
+            texts[name] = read()
+        except ConfigError as error:
+            missing.append(f"{name}: it cannot be parsed at line {error.faults[0].line}")
+        except (GarrisonError, OSError) as error:
+            missing.append(f"{name}: {redactor.text(error_text(error))}")
+    if missing:
+        texts["missing.txt"] = "\n".join(missing)
+    path = options.file or Path(time.strftime("garrison-diagnose-%Y%m%d-%H%M%S.tar.gz", time.gmtime()))
+    _write(path, texts)
+    print(f"{path}: {len(texts)} files", *(f"missing: {each}" for each in missing), sep="\n")
+    print(
+        "Keys, passwords and tokens are removed. Names and addresses are not: read it before you publish it."
+    )
+    return 0
+
+
+def _configurations(home: Home) -> list[Path]:
+    return [path for pattern in CONFIGURATIONS for path in sorted(home.root.glob(pattern))]
+
+
+def _secrets(home: Home) -> Iterator[str]:
+    """Yield the secrets of a home. An unreadable file raises `OSError`, because its secrets could stay in the logs."""
+
+    def text_of(path: Path) -> str:
+        return path.read_text("utf-8", "replace") if path.is_file() else ""
+
+    for path in _configurations(home):
+        yield from hidden_values(text_of(path))
+    named = re.findall(r"<authorization_pass_path>([^<]+)", text_of(home.conf))
+    for path in (home.authd_pass, *(home.root / each.strip() for each in named)):
+        yield from map(str.strip, text_of(path).splitlines())
+    yield from re.findall(r"(?m)^\S+ \S+ \S+ (\S+)", text_of(home.client_keys))
+    yield from re.findall(r"(?m)^\S+: (\S+)$", text_of(home.api_yaml.parent / "security/first-passwords.txt"))
+
+
+def _parts(home: Home, redactor: Redactor, *, has_logs: bool) -> Iterator[tuple[str, Callable[[], str]]]:
+    """Yield the name of each file of the archive, and the function that returns its text without secrets."""
+
+    def figures(question: str) -> str:
+        return json.dumps(redactor.values(exchange(home.root, question, timeout_s=ANSWER_WITHIN_S)), indent=1)
+
+    yield "system.json", lambda: json.dumps(_system(home), indent=1)
+    yield "configuration-faults.txt", partial(_faults, home, redactor)
+    for path in _configurations(home):
+        yield str(path.relative_to(home.root)), partial(_xml, path, redactor)
+    files = {
+        home.local_internal_options: _internal_options,
+        home.internal_options: _internal_options,
+        home.api_yaml: _yaml,
+    }
+    files |= {home.root / name: _tail for name in STATES}
+    files |= {home.logs / name: _tail for name in LOGS if has_logs}
+    for path, read in files.items():
+        if path.is_file():
+            yield str(path.relative_to(home.root)), partial(read, path, redactor)
+    for question in FIGURES if home.rules.is_dir() else ():  # an agent has no control socket
+        yield f"figures/{question}.json", partial(figures, question)
+
+
+def _system(home: Home) -> dict[str, object]:
+    folders = [path for path in (home.root, home.logs, home.engine) if path.is_dir()]
+    try:
+        system = platform.freedesktop_os_release()["PRETTY_NAME"]
+    except OSError:
+        system = "unknown"
+    return {
+        "garrison": version.GARRISON,
+        "node_protocol": version.NODE_PROTOCOL,
+        "python": platform.python_version(),
+        "system": system,
+        "kernel": f"{platform.release()} {platform.machine()}",
+        "time": time.strftime("%Y-%m-%dT%H:%M:%S%z"),
+        "processors": os.cpu_count(),
+        "load": os.getloadavg(),
+        "memory_bytes": os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"),
+        "disk_bytes": {str(path): shutil.disk_usage(path)._asdict() for path in folders},
+        "libraries": sorted(f"{each.name} {each.version}" for each in metadata.distributions()),
+    }
+
+
+def _faults(home: Home, redactor: Redactor) -> str:
+    """Return the place of each fault, and its text up to the first value that it may quote."""
+    try:
+        faults = (load_agent(home) if load_kind(home) == "agent" else load_manager(home)).warnings
+    except ConfigError as error:
+        faults = error.faults
+    return redactor.text(
+        "\n".join(f"{each.path}:{each.line}: {each.found.partition(':')[0]}" for each in faults)
+    )
+
+
+def _xml(path: Path, redactor: Redactor) -> str:
+    return "\n".join(
+        encode_element(redactor.element(each)) for each in decode_xml(load_text(path), str(path)).children
+    )
+
+
+def _internal_options(path: Path, redactor: Redactor) -> str:
+    return redactor.text("\n".join(re.findall(r"(?m)^ *\w+\.\w+ *= *[0-9]+", load_text(path))))
+
+
+def _yaml(path: Path, redactor: Redactor) -> str:
+    try:
+        return yaml.safe_dump(redactor.setting("", yaml.safe_load(load_text(path))))
+    except (yaml.YAMLError, ValueError, RecursionError) as error:
+        raise Refused("it is not YAML") from error
+
+
+def _tail(path: Path, redactor: Redactor) -> str:
+    """Return the last whole lines. Links are refused, so that root never packs a file of the node user's choice."""
+    if path.is_symlink():
+        raise Refused("it is a link")
+    with os.fdopen(os.open(path, os.O_RDONLY | os.O_NOFOLLOW), "rb") as file:
+        start = file.seek(max(0, file.seek(0, os.SEEK_END) - MAX_LOG_BYTES))
+        text = file.read(MAX_LOG_BYTES).decode(errors="replace")
+    return redactor.text(text.partition("\n")[2] if start else text)
+
+
+def _write(path: Path, texts: dict[str, str]) -> None:
+    """Create the archive for its owner alone; an existing file stays."""
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+    try:
+        with os.fdopen(descriptor, "wb") as file, tarfile.open(fileobj=file, mode="w:gz") as archive:
+            for name, text in texts.items():
+                content = text.rstrip("\n").encode(errors="replace") + b"\n"
+                entry = tarfile.TarInfo(f"garrison-diagnose/{name}")
+                entry.size, entry.mtime = len(content), int(time.time())
+                archive.addfile(entry, io.BytesIO(content))
+    except OSError:
+        path.unlink()
+        raise

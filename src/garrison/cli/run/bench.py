@@ -1,0 +1,437 @@
+"""`garrison bench SCENARIO`: sends a manager the load of many agents, and prints its speed and cost.
+
+    garrison bench steady --start --agents 1000
+    garrison bench throughput --manager 127.0.0.1 --home /var/ossec --agents 1000 --log auth.log
+
+It can measure any manager that speaks the agents' protocol, ours or a stock one.
+"""
+
+from __future__ import annotations
+
+import argparse
+import shutil
+import signal
+import sys
+import tempfile
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+import uvloop
+
+from garrison.bench import compare, table
+from garrison.bench import options as bench_options
+from garrison.bench.machine_limits import read_limits
+from garrison.bench.options import AGENT_PORT, CONSOLE_PORT, ENROLL_PORT, BenchmarkOptions, BenchmarkTarget
+from garrison.bench.own_nodes import OwnNodes
+from garrison.bench.result import Result, read_result
+from garrison.bench.run import BenchmarkRun
+from garrison.bench.scenarios import (
+    connect,
+    enroll,
+    failover,
+    inventory,
+    keys,
+    listing,
+    pages,
+    steady,
+    throughput,
+)
+from garrison.cli.subcommand import Subcommand, add_subcommands
+from garrison.core.errors import GarrisonError, Refused, error_text
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Scenario:
+    """One scenario: its help text, function and default options."""
+
+    help: str
+    play: Callable[[BenchmarkRun], Awaitable[None]]
+    agents: int
+    seconds: float = 10.0
+    nodes: int = 1
+    clients: int = 64
+    runs: int = 3
+
+
+SCENARIOS = {
+    "connect": Scenario(help="connect all agents at once", play=connect.play, agents=1000),
+    "steady": Scenario(
+        help="keep agents connected and measure the answers to their keepalives",
+        play=steady.play,
+        agents=1000,
+        seconds=60.0,
+    ),
+    "throughput": Scenario(
+        help="send events at increasing rates, until the manager is too slow",
+        play=throughput.play,
+        agents=1000,
+        seconds=10.0,
+    ),
+    "enroll": Scenario(help="enroll many agents in parallel", play=enroll.play, agents=2000, nodes=3),
+    "keys": Scenario(
+        help="measure the time until a new key works on every node",
+        play=keys.play,
+        agents=300,
+        nodes=3,
+        clients=4,
+    ),
+    "failover": Scenario(
+        help="kill a node and measure the time until its agents are active elsewhere",
+        play=failover.play,
+        agents=1500,
+        nodes=3,
+    ),
+    "inventory": Scenario(
+        help="measure the store of host states", play=inventory.play, agents=1000, seconds=20.0
+    ),
+    "list": Scenario(help="measure the operator's lists of agents", play=listing.play, agents=10_000),
+    "pages": Scenario(help="measure the pages of the console", play=pages.play, agents=10_000, runs=30),
+}
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add one subcommand for each scenario."""
+    parts = {
+        name: Subcommand(scenario.help, _adder(scenario), lambda options: 0)
+        for name, scenario in SCENARIOS.items()
+    }
+    add_subcommands(parser, parts, "scenario")
+
+
+def _adder(scenario: Scenario) -> Callable[[argparse.ArgumentParser], None]:
+    def add(parser: argparse.ArgumentParser) -> None:
+        measured = "Give --start to measure new nodes, or --manager for a running manager."
+        parser.description = f"{scenario.help[:1].upper()}{scenario.help[1:]}. {measured}"
+        _add_managers(parser, scenario)
+        _add_load(parser, scenario)
+        outputs = parser.add_argument_group("outputs")
+        outputs.add_argument("--json", type=Path, metavar="FILE", help="write all results to FILE")
+        outputs.add_argument(
+            "--compare", type=Path, metavar="FILE", help="compare with an earlier --json file"
+        )
+
+    return add
+
+
+def _add_managers(parser: argparse.ArgumentParser, scenario: Scenario) -> None:
+    own = parser.add_argument_group("new nodes for this run")
+    own.add_argument("--start", action="store_true", help="start new nodes on loopback addresses")
+    own.add_argument(
+        "--nodes", type=int, default=scenario.nodes, metavar="N", help="number of them (default: %(default)s)"
+    )
+    own.add_argument(
+        "--ruleset",
+        type=Path,
+        metavar="DIR",
+        help="their ruleset: a folder with decoders/, rules/ and lists/",
+    )
+    own.add_argument("--logall", action="store_true", help="let them archive every event")
+    own.add_argument(
+        "--set",
+        action="append",
+        default=[],
+        metavar="OPTION=N",
+        help="set one of their internal options; repeatable",
+    )
+    own.add_argument(
+        "--folder", type=Path, metavar="DIR", help="folder for their home folders (default: a temporary one)"
+    )
+    own.add_argument("--keep", action="store_true", help="keep their home folders after the run")
+    other = parser.add_argument_group("a running manager")
+    other.add_argument(
+        "--manager",
+        action="append",
+        default=[],
+        metavar="ADDRESS[:PORT]",
+        help="its address for agents; repeatable",
+    )
+    other.add_argument(
+        "--enroll-port",
+        type=int,
+        default=ENROLL_PORT,
+        metavar="PORT",
+        help="its enrollment port (default: %(default)s)",
+    )
+    other.add_argument("--password", metavar="TEXT", help="its enrollment password")
+    other.add_argument(
+        "--keys",
+        type=Path,
+        metavar="FILE",
+        help="a client.keys file with keys of its agents, instead of enrolling new ones",
+    )
+    other.add_argument(
+        "--home", action="append", default=[], type=Path, metavar="DIR",
+        help="its home folder, for alerts, tools and process ids; one for each --manager, in the same order",
+    )  # fmt: skip
+    other.add_argument(
+        "--alerts", action="append", default=[], type=Path, metavar="FILE",
+        help="its alerts.json file (default: the one in --home)",
+    )  # fmt: skip
+    other.add_argument(
+        "--pid", action="append", default=[], type=int, metavar="PID",
+        help="one of its process ids, measured with all children; repeatable (default: those of --home)",
+    )  # fmt: skip
+    other.add_argument(
+        "--console",
+        metavar="ADDRESS[:PORT]",
+        help="for pages: address of its console (default: port 8443 of the manager)",
+    )
+    other.add_argument(
+        "--login",
+        metavar="USER:PASSWORD",
+        help="for pages: login of the console (default: the first user, from --home)",
+    )
+
+
+def _add_load(parser: argparse.ArgumentParser, scenario: Scenario) -> None:
+    load = parser.add_argument_group("load")
+    load.add_argument(
+        "--agents",
+        type=int,
+        default=scenario.agents,
+        metavar="N",
+        help="number of them (default: %(default)s)",
+    )
+    load.add_argument(
+        "--seconds", type=float, default=scenario.seconds, metavar="S",
+        help="duration of the measurement, or of each rate (default: %(default)g)",
+    )  # fmt: skip
+    load.add_argument(
+        "--log", type=Path, metavar="FILE", help="file with log lines to send (default: built-in lines)"
+    )
+    load.add_argument(
+        "--rate", type=float, default=0.0, metavar="N", help="events per second in addition to keepalives"
+    )
+    load.add_argument(
+        "--rates",
+        type=bench_options.parse_rates,
+        default=(),
+        metavar="N,N,...",
+        help="for throughput: rates to measure, also after one that is too high",
+    )
+    load.add_argument(
+        "--marks", type=float, default=10.0, metavar="N",
+        help="marked lines per second, which measure delay and loss (default: %(default)g)",
+    )  # fmt: skip
+    load.add_argument(
+        "--keepalive",
+        type=float,
+        default=10.0,
+        metavar="S",
+        help="seconds between keepalives of an agent (default: %(default)g)",
+    )
+    load.add_argument(
+        "--clients", type=int, default=scenario.clients, metavar="N",
+        help="enrollments at the same time (default: %(default)s)",
+    )  # fmt: skip
+    load.add_argument(
+        "--burst", type=int, default=0, metavar="N", help="for enroll: afterwards, enroll N agents at once"
+    )
+    load.add_argument(
+        "--connect-rate",
+        type=float,
+        default=0.0,
+        metavar="N",
+        help="new connections per second (default: no limit)",
+    )
+    load.add_argument(
+        "--parallel",
+        type=int,
+        default=1024,
+        metavar="N",
+        help="handshakes at the same time (default: %(default)s)",
+    )
+    load.add_argument(
+        "--retry-interval",
+        type=float,
+        default=1.0,
+        metavar="S",
+        help="seconds between failed attempts (default: %(default)g)",
+    )
+    load.add_argument(
+        "--tries",
+        type=int,
+        default=1,
+        metavar="N",
+        help="attempts at one manager before the next (default: %(default)s)",
+    )
+    load.add_argument(
+        "--runs", type=int, default=scenario.runs, metavar="N",
+        help="for list and pages: number of repetitions (default: %(default)s)",
+    )  # fmt: skip
+    load.add_argument(
+        "--connected", type=int, default=1000, metavar="N",
+        help="for pages: number of connected agents (default: %(default)s)",
+    )  # fmt: skip
+    load.add_argument(
+        "--past-alerts", type=int, default=20_000, metavar="N",
+        help="for pages: earlier alerts in the files of new nodes (default: %(default)s)",
+    )  # fmt: skip
+    load.add_argument(
+        "--fresh",
+        action="store_true",
+        help="encrypt every event separately, for managers that check counters",
+    )
+    load.add_argument(
+        "--processes",
+        type=int,
+        default=0,
+        metavar="N",
+        help="number of load processes (default: as few as possible)",
+    )
+    load.add_argument(
+        "--kill-pid",
+        action="append",
+        default=[],
+        type=int,
+        metavar="PID",
+        help="for failover: process to kill; repeatable",
+    )
+    load.add_argument("--kill-command", metavar="COMMAND", help="for failover: command that stops a manager")
+
+
+def run(options: argparse.Namespace) -> int:
+    """Return 0 for a good run, 1 when events or connections were lost, 2 when the run was not possible."""
+    # SIGTERM acts like Ctrl-C, so that the nodes of this run are stopped too. A shell ignores SIGINT for background jobs,
+    # so its handler is set explicitly.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    signal.signal(signal.SIGTERM, lambda number, frame: signal.raise_signal(signal.SIGINT))
+    try:
+        earlier = _earlier(options.compare)
+        wanted = read_options(options)
+        bench_options.check(wanted)
+        result = _measure(options, wanted)
+    except (GarrisonError, OSError) as error:
+        print(f"garrison bench: {error_text(error)}", file=sys.stderr)
+        return 2
+    except KeyboardInterrupt:
+        print("garrison bench: interrupted", file=sys.stderr)
+        return 130
+    print(table.text_of(result))
+    if options.json is not None:
+        options.json.write_text(result.to_json())
+    if earlier is not None:
+        print("\n" + compare.comparison(earlier, result))
+    return 1 if result.problems else 0
+
+
+def _earlier(path: Path | None) -> Result | None:
+    """Return the earlier result. It is read first, so that a wrong file is reported before the run."""
+    return None if path is None else read_result(path.read_text("utf-8"), str(path))
+
+
+def read_options(options: argparse.Namespace) -> BenchmarkOptions:
+    """Return the options of the benchmark."""
+    return BenchmarkOptions(
+        scenario=options.scenario,
+        agents=options.agents,
+        seconds=options.seconds,
+        rate=options.rate,
+        rates=options.rates,
+        marks_per_s=options.marks,
+        keepalive_s=options.keepalive,
+        clients=options.clients,
+        burst=options.burst,
+        connect_per_s=options.connect_rate,
+        parallel=options.parallel,
+        retry_s=options.retry_interval,
+        tries=options.tries,
+        runs=options.runs,
+        fresh=options.fresh,
+        log=options.log,
+        keys=options.keys,
+        password=options.password,
+        login=options.login,
+        connected=options.connected,
+        alerts=options.past_alerts,
+        processes=options.processes,
+        kill_pids=tuple(options.kill_pid),
+        kill_command=options.kill_command,
+    )
+
+
+def read_targets(options: argparse.Namespace) -> tuple[BenchmarkTarget, ...]:
+    """Return the running managers; raises `Refused` for wrong addresses and missing folders or files."""
+    if not options.manager:
+        raise Refused("no manager: give --start for new nodes, or --manager ADDRESS")
+    targets = []
+    for number, word in enumerate(options.manager):
+        try:
+            address, port = bench_options.parse_place(word, AGENT_PORT)
+        except ValueError:
+            raise Refused(f"--manager {word}: give ADDRESS or ADDRESS:PORT") from None
+        home = options.home[number] if number < len(options.home) else None
+        alerts = options.alerts[number] if number < len(options.alerts) else None
+        if home is not None and not home.is_dir():
+            raise Refused(f"--home {home}: no such folder")
+        if alerts is None and home is not None:
+            alerts = home / "logs/alerts/alerts.json"
+        elif alerts is not None and not alerts.is_file():
+            raise Refused(f"--alerts {alerts}: no such file")
+        pids = tuple(options.pid) if number == 0 else ()
+        try:
+            console = bench_options.parse_place(options.console or address, CONSOLE_PORT)
+        except ValueError:
+            raise Refused(f"--console {options.console}: give ADDRESS or ADDRESS:PORT") from None
+        targets.append(
+            BenchmarkTarget(
+                address=address,
+                agent_port=port,
+                enroll_port=options.enroll_port,
+                home=home,
+                alerts=alerts,
+                pids=pids,
+                console=console,
+            )
+        )
+    return tuple(targets)
+
+
+def _measure(options: argparse.Namespace, wanted: BenchmarkOptions) -> Result:
+    limits = read_limits()
+    if options.start and options.manager:
+        raise Refused("--start and --manager exclude each other")
+    if options.start and wanted.keys is not None:
+        raise Refused("--start creates its own agents: do not give --keys")
+    if wrong := [word for word in options.set if not bench_options.is_setting(word)]:
+        raise Refused(f"--set {wrong[0]}: give an internal option, such as garrison.admit_per_s=500")
+    folder = options.folder or Path(tempfile.mkdtemp(prefix="garrison-bench-"))
+    folder.mkdir(parents=True, exist_ok=True)
+    own = None
+    try:
+        if options.start:
+            own = OwnNodes(
+                folder=folder.resolve(),
+                count=options.nodes,
+                ruleset=options.ruleset,
+                logall=options.logall,
+                settings=tuple(options.set),
+            )
+            own.lay_out()
+        targets = () if own is not None else read_targets(options)
+        return uvloop.run(
+            _play(
+                options,
+                wanted,
+                BenchmarkRun(options=wanted, targets=targets, limits=limits, folder=folder, own=own),
+            )
+        )
+    finally:
+        if own is not None:
+            own.end(keep=True)
+        if not options.keep and options.folder is None:
+            shutil.rmtree(folder, ignore_errors=True)
+
+
+async def _play(options: argparse.Namespace, wanted: BenchmarkOptions, made: BenchmarkRun) -> Result:
+    try:
+        if made.own is not None:
+            made.say(f"{made.own.count} node(s) start in {made.own.folder} ...")
+            made.result.note("start: nodes serve after", await made.own.start(), "s", "less")
+            made.use_targets(made.own.targets())
+        await SCENARIOS[wanted.scenario].play(made)
+        await made.worker_pool.all("end")
+    finally:
+        await made.worker_pool.end()
+    return made.result

@@ -1,0 +1,36 @@
+"""`garrison node --home H`: runs a manager node in the foreground, for service managers and containers."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+
+import uvloop
+
+from garrison.cli.setup.launchers import mend_launchers
+from garrison.cluster.control.client import find_home
+from garrison.config.home import Home
+from garrison.core.clock import SystemClock
+from garrison.core.entropy import SystemEntropy
+from garrison.node.service import RESTART, serve
+from garrison.processes.log_files import open_logs
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the options of `garrison node`."""
+    parser.add_argument("--home", help="the node's home folder (default: GARRISON_HOME)")
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Run the node until it is stopped; return 0 then, or 1 when it cannot start."""
+    home = Home(find_home(arguments.home))
+    if not home.conf.is_file():
+        print(f"{home.conf}: no such file; create a home folder with: garrison init manager", file=sys.stderr)
+        return 1
+    open_logs(home, to_terminal="GARRISON_BACKGROUND" not in os.environ)
+    mend_launchers(home.bin)
+    status = uvloop.run(serve(home, SystemClock(), SystemEntropy()))
+    if status == RESTART:  # the same process, so that a service manager sees no exit
+        os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])
+    return status

@@ -1,0 +1,132 @@
+"""The journal's entry for each command that changes something. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from garrison.cluster.audit.changes import MAX_ABOUT, Kind, of_agents
+from garrison.cluster.members.plan import MemberPlan
+from garrison.cluster.rpc.agents import (
+    BlockAddress,
+    OrderOutcome,
+    OrderResponse,
+    OrderToAgents,
+    ReconnectAgents,
+    RemoveAgent,
+    RestartAgents,
+)
+from garrison.cluster.rpc.configuration import PushConfig, PushOutcome, RollBackConfig
+from garrison.cluster.rpc.failover import (
+    DrainNode,
+    DrainOutcome,
+    MasterChange,
+    RebalancePreview,
+    UndrainNode,
+    UndrainOutcome,
+)
+from garrison.cluster.rpc.groups import (
+    AddGroup,
+    AssignGroup,
+    RemoveGroup,
+    UnassignedGroups,
+    UnassignGroup,
+)
+from garrison.cluster.rpc.members import ChangeMembers, DismissNode
+from garrison.cluster.rpc.recovery import (
+    ImportAgents,
+    ImportedUsers,
+    ImportOutcome,
+    ImportUsers,
+    RecoverCluster,
+    RecoveryOutcome,
+)
+from garrison.core.log import printable
+from garrison.core.rpc import A, Question
+from garrison.vulnerabilities.rpc import DecisionChange, FeedImport
+
+ORDER_KINDS: dict[type[OrderToAgents], Kind] = {
+    RestartAgents: "agents restarted",
+    ReconnectAgents: "agents reconnected",
+    BlockAddress: "response sent",
+    OrderResponse: "response sent",
+}
+
+
+def entry_of(asked: Question[A], answer: A) -> tuple[Kind, str] | None:
+    """Return kind and text of the entry for a successful command; None when the command changed nothing."""
+    return _agent_entry(asked, answer) or _cluster_entry(asked, answer) or _vulnerability_entry(answer)
+
+
+def _agent_entry(asked: object, answer: object) -> tuple[Kind, str] | None:
+    match asked, answer:
+        case AddGroup(group), _:
+            return "group added", _shown(group)
+        case RemoveGroup(group), _:
+            return "group removed", _shown(group)
+        case AssignGroup(agent, group), _:
+            return "group assigned", of_agents([agent], _shown(group))
+        case UnassignGroup(agent), UnassignedGroups(removed):
+            return "group unassigned", of_agents([agent], ", ".join(map(_shown, removed)))
+        case ImportAgents(), ImportOutcome(added=added, regrouped=regrouped) if added or regrouped:
+            return "agents taken over", f"{added} agents, groups of {regrouped} others"
+        case RemoveAgent(agent, purge), _:
+            return "agent removed", of_agents([agent], "purged" if purge else "")
+        case OrderToAgents() as order, OrderOutcome(reached) if reached and type(order) in ORDER_KINDS:
+            return ORDER_KINDS[type(order)], of_agents(reached, response_of(order))
+    return None
+
+
+def _cluster_entry(asked: object, answer: object) -> tuple[Kind, str] | None:
+    match asked, answer:
+        case PushConfig(message=message), PushOutcome(version, changed=True) if version:
+            return "configuration pushed", _joined([f"version {version}", _shown(message)])
+        case RollBackConfig(message=message), PushOutcome(version, changed=True) if version:
+            return "configuration rolled back", _joined([f"version {version}", _shown(message)])
+        case ChangeMembers(), MemberPlan(before=before, after=after) if before != after:
+            return "members changed", _joined(["now", *map(_shown, after)])
+        case RecoverCluster(is_tried=False, accept_loss=is_accepted), RecoveryOutcome() as done:
+            if used := dict.fromkeys(
+                _shown(name) for name in (done.agents_from, done.files_from, done.users_from) if name
+            ):
+                return "cluster recovered", "the loss accepted" if is_accepted else f"from {', '.join(used)}"
+        case ImportUsers(is_tried=False), ImportedUsers(users=count) if count:
+            return "cluster recovered", f"{count} users from a backup"
+        case DrainNode(node, force), DrainOutcome(was_drained=False):
+            return "node drained", _shown(node) + (" by force" if force else "")
+        case UndrainNode(node), UndrainOutcome(was_drained=True):
+            return "node undrained", _shown(node)
+        case DismissNode(node), _:
+            return "node dismissed", _shown(node)
+        case _, MasterChange(former, master) if former != master:
+            return "master changed", f"{_shown(master)} after {_shown(former)}"
+        case _, RebalancePreview(running=True, tolerance_percent=percent):
+            return "agents rebalanced", f"to within {percent} %"
+    return None
+
+
+def _vulnerability_entry(answer: object) -> tuple[Kind, str] | None:
+    match answer:
+        case FeedImport(feed, is_new=True):
+            return "feed imported", f"{feed.summary.built:%Y-%m-%d %H:%M}, {feed.signer}"
+        case DecisionChange(added, removed) if changed := added or removed:
+            text = str(changed[0]) if len(changed) == 1 else ", ".join(each.cve for each in changed)
+            return "finding decided" if added else "decision removed", printable(text, 250)[:MAX_ABOUT]
+    return None
+
+
+def response_of(order: OrderToAgents) -> str:
+    """Return the ordered response and its target, such as `firewall-drop 203.0.113.9`; empty for other orders."""
+    match order:
+        case BlockAddress(response, ip) | OrderResponse(response, alert={"data": {"srcip": str(ip)}}):
+            return f"{_shown(response)} {_shown(ip)}".strip()
+        case OrderResponse(response):
+            return _shown(response)
+    return ""
+
+
+def _shown(text: str) -> str:
+    return printable(text, 100)
+
+
+def _joined(parts: Sequence[str]) -> str:
+    return ": ".join([parts[0], ", ".join(part for part in parts[1:] if part)]).removesuffix(": ")[:MAX_ABOUT]

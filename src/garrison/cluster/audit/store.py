@@ -1,0 +1,68 @@
+"""Stores the journal of changes in the engine. An entry is written after its change, so that no failed change is
+recorded."""
+
+from __future__ import annotations
+
+import logging
+
+from garrison.cluster.audit.changes import (
+    BUCKET,
+    JournalEntry,
+    decode_change,
+    encode_change,
+    key_of,
+    surplus,
+)
+from garrison.coordination.link import ClusterLink
+from garrison.core.entropy import Entropy
+from garrison.core.errors import EngineAway, FabricError, KeyTaken, PeerError, Refused
+from garrison.core.log import printable
+
+log = logging.getLogger(__name__)
+
+
+class Journal:
+    """The journal, as one node writes and reads it."""
+
+    def __init__(self, link: ClusterLink, entropy: Entropy) -> None:
+        self._link = link
+        self._entropy = entropy
+
+    async def note(self, change: JournalEntry) -> bool:
+        """Record the change. When that fails, write it to the log and return False, because the change itself stays."""
+        key, value = key_of(change, self._entropy.bytes(4)), encode_change(change)
+        try:
+            bucket = await self._link.bucket(BUCKET)
+            try:
+                await bucket.create(key, value)
+            except EngineAway:  # the answer may be lost and the entry there, so the key stays the same
+                await bucket.create(key, value)
+        except KeyTaken:
+            pass
+        except (FabricError, Refused) as error:
+            log.error("Not in the journal (%s): %s: %s by %s", error, change.kind, change.about, change.who)
+            return False
+        await self._forget()
+        return True
+
+    async def _forget(self) -> None:
+        try:
+            bucket = await self._link.bucket(BUCKET)
+            entries = {entry.key: entry.value for entry in await bucket.entries()}
+            for key in surplus(entries):
+                log.info(
+                    "The journal is full, so it drops its oldest change: %s", printable(entries[key], None)
+                )
+                await bucket.delete(key)
+        except (FabricError, Refused) as error:
+            log.warning("The journal is longer than it should be, until the next change: %s", error)
+
+    async def read(self) -> list[JournalEntry]:
+        """Return the stored changes, the newest first."""
+        found = []
+        for entry in await (await self._link.bucket(BUCKET)).entries():
+            try:
+                found.append((entry.key, decode_change(entry.value)))
+            except PeerError as error:
+                log.debug("A change in the journal is ignored: %s", error.reason)
+        return [change for _, change in sorted(found, key=lambda pair: pair[0], reverse=True)]

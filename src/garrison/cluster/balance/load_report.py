@@ -1,0 +1,48 @@
+"""Publishes this node's load in its entry of the node list, for balancing and for load reports."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from garrison.cluster.balance.rate import Rate, shown_rate
+from garrison.coordination.presence import Presence
+from garrison.core.clock import Clock
+from garrison.core.tasks import Stop, every
+
+CHECK_EVERY_S = 1.0
+"""Halved, the node list changes twice as often; doubled, balancing works with older figures."""
+
+
+class LoadReport:
+    """Publishes how many agents and events this node serves, and how many agents it can serve."""
+
+    def __init__(
+        self,
+        presence: Presence,
+        clock: Clock,
+        *,
+        agents: Callable[[], int],
+        max_agents: Callable[[], int],
+        events: Callable[[], int],
+    ) -> None:
+        """`events` counts events since the start of the node. `max_agents` is 0 for a node that serves no agents."""
+        self._presence = presence
+        self._clock = clock
+        self._agents = agents
+        self._max_agents = max_agents
+        self._events = events
+        self._rate = Rate()
+
+    async def run(self, stop: Stop) -> None:
+        """Run `check` periodically until `stop`."""
+        await every(self._clock, CHECK_EVERY_S, self.check, stop, name="load")
+
+    async def check(self) -> None:
+        """Publish the present load."""
+        agents = self._agents()
+        rate = self._rate.feed(self._events(), self._clock.monotonic(), agents)
+        self._presence.change(
+            agents=agents,
+            most_agents=self._max_agents(),
+            events_per_s=shown_rate(rate),
+        )

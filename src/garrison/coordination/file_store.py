@@ -1,0 +1,157 @@
+"""Contents by their SHA-256 in the engine's object store (NATS ADR-20); see `object_client`."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import re
+from base64 import urlsafe_b64encode
+from typing import TYPE_CHECKING
+
+import nats.js.errors
+from nats.js.api import DiscardPolicy, ObjectInfo, ObjectMetaOptions, StorageType, StreamConfig
+from nats.js.object_store import ObjectStore
+
+from garrison.coordination.link import MAX_FILE_BYTES
+from garrison.coordination.object_client import CHUNK_BYTES, ObjectReader, ObjectWriter
+from garrison.coordination.session import EngineSession
+from garrison.coordination.stream_writer import store_messages
+from garrison.coordination.transfer import ENGINE, Transfer
+from garrison.core.errors import FabricError
+from garrison.core.rpc import encode
+
+if TYPE_CHECKING:
+    from garrison.coordination.connection import EngineConnection
+
+_DIGEST = re.compile(r"[0-9a-f]{64}")
+
+
+def stream_config(name: str, replicas: int) -> StreamConfig:
+    """The stream behind the file store `name`."""
+    return StreamConfig(
+        name=f"OBJ_{name}",
+        subjects=[f"$O.{name}.C.>", f"$O.{name}.M.>"],
+        max_bytes=-1,
+        max_msgs=-1,
+        max_consumers=-1,
+        discard=DiscardPolicy.NEW,
+        storage=StorageType.FILE,
+        num_replicas=replicas,
+        allow_rollup_hdrs=True,
+        allow_direct=False,
+    )
+
+
+class EngineFiles:
+    """See `garrison.coordination.link.FileStore`."""
+
+    def __init__(self, connection: EngineConnection, name: str, replicas: int) -> None:
+        self._connection = connection
+        self._name = name
+        self._config = stream_config(name, replicas)
+        self._stream = str(self._config.name)
+        self._lock = asyncio.Lock()
+        self._made_in: EngineSession | None = None
+
+    async def ready(self) -> EngineSession:
+        """The present session, after the store was created in it if needed."""
+        session = self._connection.session()
+        async with self._lock:
+            if self._made_in is not session:
+                await session.ensure_stream(self._config)
+                self._made_in = session
+        return session
+
+    def _store(self, session: EngineSession) -> ObjectStore:
+        return ObjectStore(name=self._name, stream=self._stream, js=session.streams)
+
+    async def put(self, content: bytes) -> str:
+        if len(content) > MAX_FILE_BYTES:
+            raise FabricError(f"{len(content)} bytes are more than {MAX_FILE_BYTES}")
+        hashed, size = hashlib.sha256(content), len(content)
+        digest, session = hashed.hexdigest(), await self.ready()
+        present = await self._describe(session, digest)
+        if present is not None and present.size == size:
+            return digest
+        nuid = session.client.new_inbox().rpartition(".")[2]
+        writer = ObjectWriter(self._connection, self._stream, self._chunks(nuid), content)
+        try:
+            await self._connection.transfers.run(self._transfer(digest, writer, size, CHUNK_BYTES))
+            session = self._connection.session()
+            with session.operation(f"storing a file in {self._name}"):
+                chunks = await writer.count_chunks(session)
+        except BaseException:
+            await writer.discard()
+            raise
+        description = ObjectInfo(
+            name=digest,
+            bucket=self._name,
+            nuid=nuid,
+            size=size,
+            chunks=chunks,
+            digest=f"SHA-256={urlsafe_b64encode(hashed.digest()).decode()}",
+            options=ObjectMetaOptions(max_chunk_size=CHUNK_BYTES),
+        )
+        subject = f"$O.{self._name}.M.{urlsafe_b64encode(digest.encode()).decode()}"
+        with session.operation(f"storing a file in {self._name}"):
+            await store_messages(session, [(subject, encode(description.as_dict()), {"Nats-Rollup": "sub"})])
+        return digest
+
+    async def get(self, digest: str) -> bytes:
+        transfers = self._connection.transfers
+        with transfers.noting_failures(digest):
+            description = await self._describe(await self.ready(), digest)
+            if description is None:
+                raise FabricError(f"no file with digest {digest}")
+            size = description.size or 0
+            chunk_bytes = description.options.max_chunk_size if description.options else 0
+            if not chunk_bytes or chunk_bytes < 0 or not str(description.nuid).isalnum():
+                raise FabricError(f"the file {digest} has a damaged description")
+            subject = self._chunks(str(description.nuid))
+            reader = ObjectReader(self._connection, self._stream, subject, size, chunk_bytes)
+            try:
+                content = (
+                    await transfers.read(self._transfer(digest, reader, size, chunk_bytes)) if size else b""
+                )
+            finally:
+                await reader.close()
+            if hashlib.sha256(content).hexdigest() != digest:
+                raise FabricError(f"the file {digest} has another content")
+        return content
+
+    def _transfer(
+        self, digest: str, side: ObjectReader | ObjectWriter, size: int, chunk_bytes: int
+    ) -> Transfer:
+        return Transfer(
+            name=digest,
+            peer=ENGINE,
+            move=side.move,
+            prepare=side.prepare,
+            size_bytes=size,
+            max_bytes=MAX_FILE_BYTES,
+            unit_bytes=chunk_bytes,
+        )
+
+    def _chunks(self, nuid: str) -> str:
+        return f"$O.{self._name}.C.{nuid}"
+
+    async def _describe(self, session: EngineSession, digest: str) -> ObjectInfo | None:
+        with session.operation(f"reading from {self._name}"):
+            try:
+                return await self._store(session).get_info(_checked(digest))
+            except nats.js.errors.NotFoundError:
+                return None
+
+    async def delete(self, digest: str) -> None:
+        session = await self.ready()
+        with session.operation(f"deleting a file from {self._name}"):
+            try:
+                await self._store(session).delete(_checked(digest))
+            except nats.js.errors.NotFoundError:
+                pass
+
+
+def _checked(digest: str) -> str:
+    if not _DIGEST.fullmatch(digest):
+        raise FabricError("not a SHA-256 digest")
+    return digest

@@ -1,0 +1,246 @@
+"""Requests of restricted nodes to the gateway of a trusted node, and the answers. Pure.
+
+    gate.<node>.any.<command>          any gateway
+    gate.<node>.<gateway>.<command>    this gateway: a watch stays where it began
+
+Both are JSON, with bytes in Base64; see `ChunkQuestion` for the exception.
+An answer has the type in its question's row, or is a `GatewayFailure`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Annotated
+
+from msgspec import Meta, Struct
+
+from garrison.coordination.escape import escape
+from garrison.coordination.link import BucketEntry, Removed
+from garrison.core.errors import EngineAway, FabricError, KeyTaken, NodeAway, Refused, WrongRevision
+from garrison.core.rpc import (
+    PACKED,
+    A,
+    Acknowledged,
+    ChunkQuestion,
+    Count,
+    Name,
+    Question,
+    Via,
+    convert,
+    encode,
+    parse,
+    row,
+    text_limit,
+    unpack,
+)
+
+PAGE_BYTES = 64 * 1024
+"""A page ends after the entry that exceeds this size. It arrives within the client's timeout down to 128 kbit/s."""
+
+CHUNK_BYTES = 512 * 1024
+"""Part of a file in one answer to a node of 0.3.0, which names no length."""
+
+HELD_S = 5.0
+"""Time for which a gateway holds a request for changes while there are none. Halved: twice as many requests. Doubled:
+it is as long as the client waits."""
+
+MAX_CALL_S = 90.0
+"""Longest call through a gateway. Halved: long commands fail. Doubled: a stolen node can hold requests for longer."""
+
+ANY = "any"
+
+_KINDS: tuple[tuple[str, type[Exception]], ...] = (
+    ("taken", KeyTaken),
+    ("revision", WrongRevision),
+    ("away", EngineAway),
+    ("node", NodeAway),
+    ("failed", FabricError),
+)
+
+
+def gateway_subject(node: str, gateway: str, command: str) -> str:
+    """The subject for requests of `node` to `gateway` (a node's name, or ANY)."""
+    return f"gate.{escape(node)}.{gateway if gateway == ANY else escape(gateway)}.{command}"
+
+
+_Short = Annotated[str, text_limit(64)]
+_Key = Annotated[str, Meta(max_length=1024)]
+
+
+class ChangeRow(Struct, omit_defaults=True, frozen=True):
+    """An entry of a bucket, or its removal."""
+
+    key: _Key
+    revision: Count
+    value: bytes | None = None
+    removed: bool = False
+
+    def __post_init__(self) -> None:
+        if self.value is None and not self.removed:
+            raise ValueError("an entry has no value")
+
+    def entry(self) -> BucketEntry | None:
+        """The entry; None for a removal."""
+        return (
+            None
+            if self.removed
+            else BucketEntry(key=self.key, value=self.value or b"", revision=self.revision)
+        )
+
+
+def change_row(change: BucketEntry | Removed) -> ChangeRow:
+    """A change as a row of an answer."""
+    if isinstance(change, BucketEntry):
+        return ChangeRow(change.key, change.revision, change.value)
+    return ChangeRow(change.key, change.revision, removed=True)
+
+
+class FoundEntry(Struct, frozen=True):
+    """The present entry; None when there is none."""
+
+    entry: ChangeRow | None
+
+
+@row("get", Via.GATEWAY)
+class GetEntry(Question[FoundEntry], frozen=True):
+    """Return one entry."""
+
+    bucket: _Short
+    key: _Key
+
+
+class EntryPage(Struct, frozen=True):
+    """One page of a bucket. `gate` names the gateway; `GetChanges` continues there from `epoch` and `position`."""
+
+    gate: Name
+    epoch: _Short
+    position: Count
+    entries: Sequence[ChangeRow]
+    more: bool
+
+
+@row("page", Via.GATEWAY)
+class GetPage(Question[EntryPage], frozen=True):
+    """Return the entries whose keys follow `after`."""
+
+    bucket: _Short
+    after: _Key
+
+
+class ChangePage(Struct, frozen=True):
+    """The changes up to `position`. With `reset` the gateway has forgotten them, and the client starts again."""
+
+    position: Count = 0
+    changes: Sequence[ChangeRow] = ()
+    reset: bool = False
+
+
+@row("changes", Via.GATEWAY)
+class GetChanges(Question[ChangePage], frozen=True):
+    """Return the changes after the position `since`; wait up to HELD_S for the first one."""
+
+    bucket: _Short
+    epoch: _Short
+    since: Count
+
+
+class WrittenEntry(Struct, frozen=True):
+    """The revision of a new entry."""
+
+    revision: Count
+
+
+@row("write", Via.GATEWAY)
+class WriteEntry(Question[WrittenEntry], frozen=True):
+    """Write an entry. `expected` is its present revision: 0 for no entry, None for any."""
+
+    bucket: _Short
+    key: _Key
+    value: bytes
+    expected: Count | None = None
+
+
+@row("delete", Via.GATEWAY)
+class DeleteEntry(Question[Acknowledged], frozen=True):
+    """Delete an entry that has the revision `expected`, or any."""
+
+    bucket: _Short
+    key: _Key
+    expected: Count | None = None
+
+
+class FileChunk(Struct, frozen=True):
+    """At most CHUNK_BYTES of a file of `size` bytes."""
+
+    size: Count
+    data: bytes
+
+
+@row("file", Via.GATEWAY)
+class GetChunk(ChunkQuestion[FileChunk], frozen=True):
+    """Return a part of a file."""
+
+    store: _Short
+    digest: _Short
+    offset: Count
+
+
+@row("publish", Via.GATEWAY)
+class PublishData(Question[Acknowledged], frozen=True):
+    """Send to all subscribers of a subject."""
+
+    subject: Annotated[str, text_limit(512)]
+    data: bytes
+
+
+class RelayedAnswer(Struct, frozen=True):
+    """The answer of the called node."""
+
+    data: bytes
+
+
+@row("call", Via.GATEWAY)
+class RelayCall(Question[RelayedAnswer], frozen=True):
+    """Pass a call on to another node."""
+
+    node: Name
+    command: _Short
+    data: bytes
+    within_s: Annotated[float, Meta(gt=0, le=MAX_CALL_S)]
+
+
+@row("host_states", Via.GATEWAY)
+class PassHostStates(Question[Acknowledged], frozen=True):
+    """Pass on the messages of the node's agents about their hosts; see `garrison.hosts.store.batch`."""
+
+    batch: bytes
+
+
+class GatewayFailure(Struct, frozen=True):
+    """`error` is `refused`, or the name of a `FabricError`; other answers have none."""
+
+    error: str | None = None
+    text: Annotated[str, Meta(max_length=500)] = ""
+    code: int = 0
+
+
+def encode_error(error: FabricError | Refused) -> bytes:
+    """An answer that raises the same kind of error on the other side."""
+    if isinstance(error, Refused):
+        return encode(GatewayFailure("refused", error.message[:500], error.code))
+    return encode(
+        GatewayFailure(next(kind for kind, each in _KINDS if isinstance(error, each)), str(error)[:500])
+    )
+
+
+def decode_answer(text: bytes, kind: type[A]) -> A:
+    """The answer as `kind`. Raises the error that it holds, or `PeerError`."""
+    if kind is FileChunk and text.startswith(PACKED):
+        return unpack(text, kind)
+    values = parse(text)
+    failure = convert(values, GatewayFailure)
+    if failure.error is None:
+        return convert(values, kind)
+    if failure.error == "refused":
+        raise Refused(failure.text, failure.code)
+    raise dict(_KINDS).get(failure.error, FabricError)(failure.text)

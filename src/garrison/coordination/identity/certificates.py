@@ -1,0 +1,265 @@
+"""Derives all certificates of a cluster from its key. Pure except `write_identity`.
+
+    key, cluster name ──HKDF-SHA256──▶ seed ──Ed25519──▶ two authorities (the same bytes on every node)
+    authority + node name + role ─────────────────────▶ node certificate (with a random private key)
+
+The first authority signs trusted nodes. The second one signs restricted nodes, which must not have the key: engine
+members accept their certificates only from clients, never from members.
+
+The engine and its clients show a certificate and require one of the same authority (mutual TLS 1.3). So a node with
+another key or of another cluster cannot finish the handshake. Nothing expires before NOT_AFTER. An earlier date would
+protect nobody, because a node with the key can issue itself a new certificate, and wrong clocks would disconnect
+nodes.
+
+Source of the choice: docs/decisions/002-trust-from-the-cluster-key.md.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from pathlib import Path
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
+from cryptography.hazmat.primitives.kdf.hkdf import HKDF
+from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
+from garrison.core.entropy import Entropy
+from garrison.core.errors import ConfigError, Fault, StoreError
+from garrison.core.files import write_atomic
+
+SERVER_NAME = "garrison-node"
+"""The name in the certificate of every trusted node. Clients check it, because the address identifies the member. The
+engine gives it all rights."""
+
+MEMBERSHIP_NAME = "garrison-membership"
+"""The name in a certificate that may list and remove the engine's members. A node with the key can issue it."""
+
+KEY_CHARACTERS = 32
+
+_SALT = b"garrison cluster authority 1"
+"""The version of this scheme. After a change, new nodes cannot connect to old ones."""
+
+_ISSUED_SALT = b"garrison cluster issued authority 1"
+
+NOT_BEFORE = datetime(2020, 1, 1, tzinfo=UTC)
+NOT_AFTER = datetime(2120, 1, 1, tzinfo=UTC)
+
+_MAX_NAME_CHARACTERS = 64
+"""The longest common name, organization or unit in X.520."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Authority:
+    """Signs the certificates of nodes. The private key never leaves memory."""
+
+    certificate: x509.Certificate
+    key: Ed25519PrivateKey = field(repr=False)
+
+    def pem(self) -> bytes:
+        """The certificate; it is not secret."""
+        return self.certificate.public_bytes(serialization.Encoding.PEM)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Authorities:
+    """Both authorities of a cluster."""
+
+    nodes: Authority
+    issued: Authority
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeCertificate:
+    """A node's own certificate and private key, both PEM."""
+
+    certificate_pem: bytes
+    key_pem: bytes = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class IdentityFiles:
+    """The files of a node's identity, for the engine and the TLS library."""
+
+    authority: Path
+    """The authority that signs members. Clients and members check it."""
+    certificate: Path
+    key: Path
+    clients: Path
+    """Both authorities. An engine member accepts their certificates from clients."""
+
+
+def derive_authorities(key: str, cluster_name: str) -> Authorities:
+    """The authorities of the cluster `cluster_name` with `key`; equal arguments give equal bytes.
+
+    `ConfigError` for a key that is not 32 characters of one byte each (spec/cluster.md 1.1).
+    """
+    return Authorities(
+        nodes=derive_authority(key, cluster_name),
+        issued=_derive(key, cluster_name, _ISSUED_SALT, f"{cluster_name} issued authority"),
+    )
+
+
+def derive_authority(key: str, cluster_name: str) -> Authority:
+    """The authority of nodes, as `derive_authorities` makes it."""
+    return _derive(key, cluster_name, _SALT, f"{cluster_name} authority")
+
+
+def _derive(key: str, cluster_name: str, salt: bytes, title: str) -> Authority:
+    if len(key) != KEY_CHARACTERS or len(key.encode()) != KEY_CHARACTERS:
+        fault = Fault(
+            path="cluster key",
+            line=0,
+            found=f"a key of {len(key)} characters",
+            expected="32 characters, letters, digits and _ only",
+        )
+        raise ConfigError([fault])
+    derivation = HKDF(algorithm=hashes.SHA256(), length=32, salt=salt, info=cluster_name.encode())
+    private = Ed25519PrivateKey.from_private_bytes(derivation.derive(key.encode()))
+    name = _name(title, cluster_name, "authority")
+    return Authority(certificate=_authority_certificate(name, private.public_key(), private, 1), key=private)
+
+
+def succession(present: Authority, former: Authority) -> bytes:
+    """PEM that lets a node which trusts only `former` accept certificates of `present`, when it is shown beside them.
+
+    It is the certificate of `present`, signed by `former` ("new with old", RFC 4210 4.4). Both have the same name, so
+    that the path is not longer than `former` allows. Never create the opposite, old with new: the former key could
+    then issue valid nodes for ever.
+    """
+    subject = present.certificate.subject
+    certificate = _authority_certificate(subject, present.key.public_key(), former.key, 2)
+    return certificate.public_bytes(serialization.Encoding.PEM)
+
+
+def _authority_certificate(
+    name: x509.Name, public: Ed25519PublicKey, signer: Ed25519PrivateKey, serial: int
+) -> x509.Certificate:
+    """The certificate of the authority `name` with the key `public`, signed with the key `signer`."""
+    return (
+        x509.CertificateBuilder()
+        .subject_name(name)
+        .issuer_name(name)
+        .public_key(public)
+        .serial_number(serial)
+        .not_valid_before(NOT_BEFORE)
+        .not_valid_after(NOT_AFTER)
+        .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+        .add_extension(_usage(signs_certificates=True), critical=True)
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(public), critical=False)
+        .add_extension(_authority_identifier(signer.public_key()), critical=False)
+        .sign(signer, None)
+    )
+
+
+def issue_leaf(
+    authority: Authority,
+    node_name: str,
+    role: str,
+    addresses: Iterable[str],
+    entropy: Entropy,
+    *,
+    user: str = SERVER_NAME,
+) -> NodeCertificate:
+    """A certificate for the node, valid as server and client.
+
+    `addresses` are the node's IP addresses or host names for the other members. `user` selects the rights in the
+    engine.
+    """
+    private = Ed25519PrivateKey.from_private_bytes(entropy.bytes(32))
+    public = private.public_key()
+    issuer = authority.certificate.subject
+    cluster_name = str(issuer.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)[0].value)
+    uses = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH])
+    certificate = (
+        x509.CertificateBuilder()
+        .subject_name(_name(node_name, cluster_name, role))
+        .issuer_name(issuer)
+        .public_key(public)
+        .serial_number(int.from_bytes(entropy.bytes(16), "big") >> 1 or 1)
+        .not_valid_before(NOT_BEFORE)
+        .not_valid_after(NOT_AFTER)
+        .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
+        .add_extension(_usage(signs_certificates=False), critical=True)
+        .add_extension(uses, critical=False)
+        .add_extension(_alternative_names(user, addresses), critical=False)
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(public), critical=False)
+        .add_extension(_authority_identifier(authority.key.public_key()), critical=False)
+        .sign(authority.key, None)
+    )
+    return NodeCertificate(
+        certificate_pem=certificate.public_bytes(serialization.Encoding.PEM),
+        key_pem=private.private_bytes(
+            serialization.Encoding.PEM,
+            serialization.PrivateFormat.PKCS8,
+            serialization.NoEncryption(),
+        ),
+    )
+
+
+def write_identity(
+    folder: Path, authority_pem: bytes, issued_pem: bytes, leaf: NodeCertificate
+) -> IdentityFiles:
+    """Writes the PEM files into `folder` (made with mode 0700), the files with mode 0600."""
+    try:
+        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        folder.chmod(0o700)
+    except OSError as error:
+        raise StoreError(str(folder), error.strerror or str(error)) from error
+    files = IdentityFiles(
+        authority=folder / "authority.pem",
+        certificate=folder / "node.pem",
+        key=folder / "node.key",
+        clients=folder / "clients.pem",
+    )
+    write_atomic(files.authority, authority_pem, 0o600)
+    write_atomic(files.clients, authority_pem + issued_pem, 0o600)
+    write_atomic(files.key, leaf.key_pem, 0o600)
+    write_atomic(files.certificate, leaf.certificate_pem, 0o600)
+    return files
+
+
+def certificate_digests(pem: bytes) -> frozenset[str]:
+    """The SHA-256 of each certificate in the text, in hex. `ValueError` for a text without certificates."""
+    return frozenset(each.fingerprint(hashes.SHA256()).hex() for each in x509.load_pem_x509_certificates(pem))
+
+
+def _name(common: str, cluster_name: str, unit: str) -> x509.Name:
+    parts = [
+        (NameOID.COMMON_NAME, common),
+        (NameOID.ORGANIZATION_NAME, cluster_name),
+        (NameOID.ORGANIZATIONAL_UNIT_NAME, unit),
+    ]
+    return x509.Name([x509.NameAttribute(kind, text[:_MAX_NAME_CHARACTERS] or "-") for kind, text in parts])
+
+
+def _usage(*, signs_certificates: bool) -> x509.KeyUsage:
+    return x509.KeyUsage(
+        digital_signature=not signs_certificates,
+        key_cert_sign=signs_certificates,
+        crl_sign=signs_certificates,
+        content_commitment=False,
+        key_encipherment=False,
+        data_encipherment=False,
+        key_agreement=False,
+        encipher_only=False,
+        decipher_only=False,
+    )
+
+
+def _authority_identifier(public: Ed25519PublicKey) -> x509.AuthorityKeyIdentifier:
+    return x509.AuthorityKeyIdentifier.from_issuer_public_key(public)
+
+
+def _alternative_names(user: str, addresses: Iterable[str]) -> x509.SubjectAlternativeName:
+    names: list[x509.GeneralName] = [x509.DNSName(user)]
+    for address in dict.fromkeys(addresses):
+        try:
+            names.append(x509.IPAddress(ipaddress.ip_address(address)))
+        except ValueError:
+            names.append(x509.DNSName(address))
+    return x509.SubjectAlternativeName(names)

@@ -1,0 +1,291 @@
+"""The configuration file of one engine member. Pure.
+
+The engine is a `nats-server` with JetStream. Trusted nodes (with the cluster's key or a master's identity) share the
+account NODES and have all rights. Restricted nodes have the account ISSUED, without tables and files. Only two kinds
+of requests connect the accounts:
+
+    gate.<node>.<gateway>.<command>    from a restricted node to the gateway of a trusted node, under its own name only
+    node.<node>.<command>              from a trusted node to a restricted one; there `issued.<node>.<command>`
+
+Answers return through the engine's own mapping. So no request can make a trusted node or the engine write to another
+subject. The third account, SYSTEM, is only for `peers_client`, which lists the engine's members and removes one.
+
+A single member keeps its data alone. Three or more members replicate it, and work while a majority is up. A change
+from one member to three changes the layout of the data; see `engine.process` for the old data.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from garrison.coordination.escape import escape
+from garrison.coordination.identity.certificates import MEMBERSHIP_NAME, SERVER_NAME, IdentityFiles
+from garrison.coordination.identity.restricted_nodes import RestrictedNode, user_of
+from garrison.core.errors import ConfigError, Fault
+
+MAX_MEMBERS = 7
+"""Halved, the cluster survives the loss of only one member; doubled, each election needs more votes."""
+MAX_REPLICAS = 5
+"""JetStream keeps at most five copies of a stream."""
+
+MAX_PAYLOAD_BYTES = 2 << 20
+"""`link.MAX_VALUE_BYTES` with room for headers and envelopes. Halved: the longest values are refused. Doubled: more
+memory for each connection."""
+
+MAX_CONNECTIONS = 16384
+"""Far more than a cluster needs. Halved: fewer silent connections can keep nodes out. Doubled: the engine may run out
+of file descriptors."""
+
+HEARD_BY_ISSUED = ("status.seen", "alerts.wanted")
+"""Subjects that restricted nodes may subscribe to."""
+
+MEMBER_LEAVES = "$JS.API.SERVER.REMOVE"
+MEMBERS_ASKED = "$SYS.REQ.SERVER.PING.JSZ"
+"""The engine's own subjects: remove a member, and list the members."""
+
+TLS_TIME_LIMIT_S = 5
+"""Halved: slow machines cannot connect. Doubled: silent connections stay for longer."""
+
+CATCH_UP_BYTES = 256 << 10
+"""Bytes in flight to a member that copies a table. All tables wait behind them: for one second at 2 Mbit/s."""
+
+LOG_SIZE_BYTES = 8 << 20
+LOG_FILES = 4
+FILE_STORE_BYTES = 8 << 30
+"""Halved: many large shared files fill the store. Doubled: the store may fill the disk."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EngineSettings:
+    """The settings of one member. `folder` is HOME/queue/engine, `log_path` HOME/logs/engine.log."""
+
+    cluster_name: str
+    node_name: str
+    bind_address: str
+    """0.0.0.0 stands for all addresses, those of IPv6 too."""
+    own: str
+    """This member's entry of `members`."""
+    port: int
+    engine_port: int
+    members: tuple[str, ...]
+    """The addresses of all members for each other, including this one (`<nodes>`)."""
+    folder: Path
+    log_path: Path
+
+    @property
+    def conf_path(self) -> Path:
+        return self.folder / "engine.conf"
+
+    @property
+    def data_folder(self) -> Path:
+        return self.folder / "data"
+
+    @property
+    def pid_path(self) -> Path:
+        return self.folder / "engine.pid"
+
+    @property
+    def issued_path(self) -> Path:
+        return self.folder / "issued.json"
+
+    @property
+    def tls_folder(self) -> Path:
+        return self.folder / "tls"
+
+    @property
+    def is_clustered(self) -> bool:
+        return len(self.members) > 1
+
+
+def check_members(members: tuple[str, ...]) -> None:
+    """Raises `ConfigError` for a number of members that cannot form a useful majority."""
+    count = len(members)
+    if len(set(members)) != count:
+        raise ConfigError([_fault("a node is listed twice", "each member once")])
+    if count == 2:
+        raise ConfigError([_fault("two nodes", "two cannot form a majority: list one or three")])
+    if not 1 <= count <= MAX_MEMBERS:
+        raise ConfigError([_fault(f"{count} nodes", "list one, three or five members; others need no entry")])
+
+
+def _fault(found: str, expected: str) -> Fault:
+    return Fault(path="<cluster><nodes>", line=0, found=found, expected=expected)
+
+
+def replicas(members: tuple[str, ...]) -> int:
+    """The number of members that keep each entry. It is odd, because an even number survives no more losses."""
+    return min(len(members) - (len(members) + 1) % 2, MAX_REPLICAS) if len(members) >= 3 else 1
+
+
+def host_port(host: str, port: int) -> str:
+    """`host:port`, an IPv6 address in brackets."""
+    try:
+        return f"[{host}]:{port}" if ipaddress.ip_address(host).version == 6 else f"{host}:{port}"
+    except ValueError:
+        return f"{host}:{port}"
+
+
+def engine_conf(settings: EngineSettings, files: IdentityFiles, issued: Sequence[RestrictedNode] = ()) -> str:
+    """The text of the `nats-server` configuration file; `ConfigError` for members that cannot work.
+
+    `issued` are the valid identities of restricted nodes. The engine refuses all others.
+    """
+    check_members(settings.members)
+    parts = [_general(settings), _client_port(settings, files), _accounts(issued), _store(settings)]
+    if settings.is_clustered:
+        parts.append(_routes(settings, files))
+    return "\n".join(parts)
+
+
+def _general(settings: EngineSettings) -> str:
+    return f"""\
+# The cluster engine of node {escape(settings.node_name)}. Every start overwrites this file: changes here are lost.
+# There is no monitoring port on purpose; `garrison` shows the engine's state.
+
+server_name: {_text(escape(settings.node_name))}
+pid_file: {_text(settings.pid_path)}
+log_file: {_text(settings.log_path)}
+logfile_size_limit: {LOG_SIZE_BYTES}
+logfile_max_num: {LOG_FILES}
+
+max_payload: {MAX_PAYLOAD_BYTES}
+max_connections: {MAX_CONNECTIONS}
+ping_interval: "4s"             # a peer that misses two pings is disconnected
+ping_max: 2
+write_deadline: "10s"
+"""
+
+
+def _client_port(settings: EngineSettings, files: IdentityFiles) -> str:
+    return f"""\
+# Nodes connect here (<port>). Both sides first show a certificate of this cluster.
+listen: {_text(host_port(settings.bind_address, settings.port))}
+tls {{
+{_tls(files, files.clients)}
+  verify_and_map: true
+  handshake_first: true
+}}
+"""
+
+
+def _accounts(issued: Sequence[RestrictedNode]) -> str:
+    users = "\n".join(_issued_user(each) for each in sorted(issued, key=lambda each: each.id))
+    return f"""\
+# Accounts and rights. The name in the certificate selects the user.
+system_account: SYSTEM
+accounts {{
+  SYSTEM {{
+    users: [
+      {{
+        user: {_text(MEMBERSHIP_NAME)}
+        permissions: {{
+          publish: {{ allow: [{_text(MEMBER_LEAVES)}, {_text(MEMBERS_ASKED)}] }}
+          subscribe: {{ allow: ["_INBOX.>"] }}
+        }}
+      }}
+    ]
+  }}
+  NODES {{
+    jetstream: enabled
+    users: [ {{ user: {_text(SERVER_NAME)} }} ]
+    exports: [
+      {{ service: "gate.*.*.*" }}
+      {{ stream: "topic.>" }}
+    ]
+    imports: [
+      {{ service: {{ account: ISSUED, subject: "node.*.*" }}, to: "issued.$1.$2" }}
+    ]
+  }}
+  ISSUED {{
+    users: [
+{users}
+    ]
+    exports: [
+      {{ service: "node.*.*" }}
+    ]
+    imports: [
+      {{ service: {{ account: NODES, subject: "gate.*.*.*" }} }}
+      {{ stream: {{ account: NODES, subject: "topic.>" }} }}
+    ]
+  }}
+}}
+"""
+
+
+def _issued_user(issued: RestrictedNode) -> str:
+    node = escape(issued.node)
+    heard = ", ".join(_text(f"topic.{subject}") for subject in HEARD_BY_ISSUED)
+    return f"""\
+      {{
+        user: {_text(user_of(issued.id))}
+        permissions: {{
+          publish: {{ allow: [{_text(f"gate.{node}.*.*")}] }}
+          subscribe: {{ allow: [{_text(f"node.{node}.*")}, {_text(f"{inbox_of(issued.node)}.>")}, {heard}] }}
+          allow_responses: {{ max: 1, expires: "90s" }}
+        }}
+      }}"""
+
+
+def inbox_of(node: str) -> str:
+    """The subject for answers to a restricted node. No other node may listen there."""
+    return f"_INBOX_{escape(node)}"
+
+
+def _store(settings: EngineSettings) -> str:
+    return f"""\
+# Every acknowledged write is on disk.
+jetstream {{
+  store_dir: {_text(settings.data_folder)}
+  sync_interval: always
+  max_memory_store: {64 << 20}
+  max_file_store: {FILE_STORE_BYTES}
+  max_outstanding_catchup: {CATCH_UP_BYTES}
+}}
+"""
+
+
+def _routes(settings: EngineSettings, files: IdentityFiles) -> str:
+    others = [member for member in settings.members if member != settings.own]
+    routes = "\n".join(f"    {_text('tls://' + host_port(host, settings.engine_port))}" for host in others)
+    return f"""\
+# Members connect to each other here (<engine_port>); both sides are verified.
+cluster {{
+  name: {_text(escape(settings.cluster_name))}
+  listen: {_text(host_port(settings.bind_address, settings.engine_port))}
+  advertise: {_text(host_port(settings.own, settings.engine_port))}
+  no_advertise: true
+  routes: [
+{routes}
+  ]
+  tls {{
+{_indent(_tls(files, files.authority))}
+    verify: true
+  }}
+}}
+"""
+
+
+def _tls(files: IdentityFiles, accepted: Path) -> str:
+    return f"""\
+  cert_file: {_text(files.certificate)}
+  key_file: {_text(files.key)}
+  ca_file: {_text(accepted)}
+  timeout: {TLS_TIME_LIMIT_S}
+  min_version: "1.3\""""
+
+
+def _indent(text: str) -> str:
+    return "\n".join("  " + line for line in text.splitlines())
+
+
+def _text(value: str | Path) -> str:
+    """`value` as a quoted string in the engine's syntax."""
+    text = str(value)
+    if any(not char.isprintable() for char in text):
+        raise ConfigError(
+            [Fault(path=ascii(text), line=0, found="a control character", expected="a plain name")]
+        )
+    return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'

@@ -1,0 +1,98 @@
+"""A replicated log in the cluster engine: numbered entries, of which the oldest are dropped.
+
+    stream  LOG_<name>     subject  log.<name>     description  a random id, new after the engine lost its data
+
+The first entry creates the stream. Readers keep their own position, and read from the stream's leader.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import NamedTuple
+
+import nats.js.errors
+from nats.js.api import StorageType, StreamConfig
+
+from garrison.coordination.connection import EngineConnection
+from garrison.coordination.link import check_size
+from garrison.coordination.session import MESSAGE_ABSENT
+from garrison.coordination.stream_writer import store_messages
+from garrison.coordination.transfer import ENGINE
+from garrison.coordination.transfer_window import MIN_CHUNK_BYTES
+from garrison.core.entropy import Entropy
+from garrison.core.errors import EngineAway
+
+MAX_LOG_BYTES, MAX_AGE_S = 512 << 20, 3 * 86400.0
+"""Halved: a node that was down misses entries earlier. Doubled: the members need more disk."""
+
+
+class LogSpan(NamedTuple):
+    """The log `id` has the entries `first` to `last`. The default stands for a log that does not exist."""
+
+    id: str = ""
+    first: int = 1
+    last: int = 0
+
+
+class EngineLog:
+    """One log. All methods raise `FabricError` without the engine."""
+
+    def __init__(self, connection: EngineConnection, name: str, entropy: Entropy) -> None:
+        self._connection = connection
+        self._stream, self._subject = f"LOG_{name}", f"log.{name}"
+        self._entropy = entropy
+        self._is_proven = False
+        self._entry_bytes = MIN_CHUNK_BYTES
+        """The expected size of the next entry, from the recent ones."""
+
+    async def span(self) -> LogSpan:
+        """Return the present entries."""
+        session = self._connection.session()
+        with session.operation(f"reading {self._stream}"):
+            try:
+                info = await session.streams.stream_info(self._stream)
+            except nats.js.errors.NotFoundError:
+                return LogSpan()
+        if info.cluster is not None and info.cluster.replicas and not info.cluster.leader:
+            raise EngineAway(f"{self._stream} has no leader")
+        return LogSpan(info.config.description or "?", max(1, info.state.first_seq), info.state.last_seq)
+
+    async def read(self, sequence: int) -> tuple[datetime, bytes] | None:
+        """Return an entry with the time at which the engine took it; None when the log does not have it."""
+        async with self._connection.transfers.paced(ENGINE, self._entry_bytes) as timeout_s:
+            session = self._connection.session()
+            with session.operation(f"reading {self._stream}"):
+                try:
+                    message = await session.client.jetstream(timeout=timeout_s).get_msg(
+                        self._stream, sequence
+                    )
+                except nats.js.errors.NotFoundError as error:
+                    if error.err_code != MESSAGE_ABSENT:
+                        raise
+                    return None
+        assert message.time is not None
+        self._entry_bytes = max(len(message.data or b""), self._entry_bytes * 7 // 8, MIN_CHUNK_BYTES)
+        return message.time, message.data or b""
+
+    async def append(self, entry: bytes) -> int:
+        """Return the sequence of the entry, once a majority has it. After an error it may still be in the log."""
+        check_size(entry)
+        session = self._connection.session()
+        is_proven, self._is_proven = self._is_proven, False
+        with session.operation(f"writing to {self._stream}"):
+            if not is_proven and not (await self.span()).id:
+                await session.streams.add_stream(self._config())  # fails if another node was faster
+            sequence = await store_messages(session, [(self._subject, entry, {})])
+        self._is_proven = True
+        return sequence
+
+    def _config(self) -> StreamConfig:
+        return StreamConfig(
+            name=self._stream,
+            description=self._entropy.bytes(8).hex(),
+            subjects=[self._subject],
+            max_age=MAX_AGE_S,
+            max_bytes=MAX_LOG_BYTES,
+            storage=StorageType.FILE,
+            num_replicas=self._connection.replicas,
+        )

@@ -1,0 +1,301 @@
+"""One connection to one engine member, from the handshake to its loss, and the meaning of its errors.
+
+A lost session never returns. The link opens a new one, perhaps to another member, and all watches and subscriptions
+begin again on it. So no message is buffered while the engine is away, and no lost consumer looks alive.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import ssl
+from collections.abc import Coroutine, Iterator
+from contextlib import contextmanager
+from itertools import count
+from typing import Any, TypeVar
+
+import nats.errors
+import nats.js.errors
+from nats.aio.client import Client
+from nats.js import JetStreamContext
+from nats.js.api import StreamConfig
+
+from garrison.coordination.identity.certificates import SERVER_NAME, IdentityFiles
+from garrison.coordination.transport import AllAddressesTransport
+from garrison.core.clock import Clock
+from garrison.core.errors import EngineAway, FabricError, GarrisonError, StoreError
+from garrison.core.rpc import encode
+from garrison.core.tasks import first_of
+
+T = TypeVar("T")
+
+OPERATION_TIMEOUT_S = 5.0
+"""Halved: slow disks cause failures. Doubled: callers wait longer for an engine that is away."""
+
+CONNECT_TIMEOUT_S = 4.0
+"""Halved: slow networks cannot connect. Doubled: a node tries the next member later."""
+
+READY_WAIT_S = 10.0
+"""Time to wait for a new bucket while the members elect a leader, which usually takes two to seven seconds. Halved:
+the first start of a cluster may fail. Doubled: a lost majority is reported later."""
+
+PING_INTERVAL_S = 4
+"""Halved: twice as many pings. Doubled: a silent loss of the connection is noticed later."""
+
+_LOSING_S = 15.0
+"""Time without any successful operation after which the node leaves a member. Halved: a long election causes needless
+reconnections. Doubled: a member with a full disk blocks its node for longer."""
+
+NOT_TOGETHER = frozenset({10174, 10176, 10210})
+"""The engine did not store a batch: the stream does not support it yet, its leader changed, or there are too many
+batches."""
+
+STILL_UNDER_WAY = 10158
+"""The engine is still storing the first copy of a repeated message."""
+
+_AWAY_CODES = frozenset({10008, 10074, 10005, 10009, 10023, 10117, 10118, STILL_UNDER_WAY}) | NOT_TOGETHER
+"""JetStream is temporarily unavailable, has no suitable peers or no leader, or lacks resources."""
+
+STREAM_ABSENT = 10059
+MESSAGE_ABSENT = 10037
+WRONG_LAST_SEQUENCE = frozenset({10071, 10164})
+_OTHER_CONFIGURATION = 10058
+
+
+class Unreachable(ConnectionError):
+    """There is no connection to a member. The text is the reason for the log."""
+
+
+class IdentityRejected(Unreachable):
+    """The member runs, but the node and the member do not accept each other's certificate."""
+
+
+_OF_A_WRITE = tuple(
+    b"NATS/1.0\r\n" + name
+    for name in (b"Nats-Batch-Id:", b"Nats-Expected-Last-Subject-Sequence:", b"Nats-Msg-Id:")
+)
+
+
+class EngineClient(Client):
+    """The library's client with a faster parser of headers.
+
+    A node with 100,000 agents reads as many messages at its start, and each has headers. Headers that only describe
+    the write are not read at all.
+    """
+
+    async def _process_msg(self, sid: int, subject: bytes, reply: bytes, data: bytes, headers: bytes) -> None:
+        self._pings_outstanding = 0  # on a slow link, the answer to a ping waits behind these messages
+        await super()._process_msg(sid, subject, reply, data, headers)
+
+    @property
+    def server_name(self) -> str:
+        """The name of the connected member, as the engine writes it."""
+        return str(self._server_info.get("server_name", ""))
+
+    def local_address(self) -> str:
+        """This host's address on the connection; empty when it is closed."""
+        writer = getattr(self._transport, "_io_writer", None)
+        place = writer.get_extra_info("sockname") if writer is not None else None
+        return str(place[0]) if place else ""
+
+    async def _process_headers(self, headers: bytes | None) -> dict[str, str] | None:
+        if headers is None or (headers.startswith(_OF_A_WRITE) and b"\r\nKV-Operation:" not in headers):
+            return None
+        return await super()._process_headers(headers)
+
+    @staticmethod
+    def _parse_header_lines(raw: bytes) -> dict[str, str]:
+        lines = (line.partition(":") for line in raw.decode("utf-8", "replace").split("\r\n"))
+        return {name.strip(): value.strip() for name, colon, value in lines if colon}
+
+
+class EngineSession:
+    """A live connection. `lost` is set when it is gone for good."""
+
+    def __init__(self, client: EngineClient, member: str, clock: Clock) -> None:
+        self.client = client
+        self.member = member
+        self.lost = asyncio.Event()
+        self.streams: JetStreamContext = client.jetstream(timeout=OPERATION_TIMEOUT_S)
+        self._clock = clock
+        self._failing_since: float | None = None
+        self._batches = count(1)
+        self._own = client.new_inbox().rpartition(".")[2]
+
+    def next_batch(self) -> str:
+        """A unique name for a batch of messages."""
+        return f"{self._own}-{next(self._batches)}"
+
+    @contextmanager
+    def operation(self, what: str) -> Iterator[None]:
+        """Converts the client library's errors inside the block. A member that fails for too long is left."""
+        try:
+            yield
+        except _AWAY_ERRORS as error:
+            self._failed()
+            raise EngineAway(f"{what}: the cluster engine does not answer ({_words(error)})") from error
+        except nats.js.errors.APIError as error:
+            if error.code == 503 or error.err_code in _AWAY_CODES:
+                self._failed()
+                raise EngineAway(f"{what}: the cluster engine is not ready ({_words(error)})") from error
+            raise FabricError(f"{what}: the cluster engine refused ({_words(error)})") from error
+        except nats.errors.Error as error:
+            raise FabricError(f"{what}: {_words(error)}") from error
+        except GarrisonError:
+            raise
+        else:
+            self._failing_since = None
+
+    async def wait_for(self, work: Coroutine[Any, Any, T], timeout_s: float) -> T:
+        """The result of `work`, inside `operation`. Ends at a loss of the connection, which the library does not."""
+
+        async def fail_at_loss() -> None:
+            await self.lost.wait()
+            raise nats.errors.ConnectionClosedError
+
+        async with asyncio.timeout(timeout_s):
+            result: T = (await first_of(work, fail_at_loss())).result()
+        return result
+
+    def _failed(self) -> None:
+        now = self._clock.monotonic()
+        if self._failing_since is None:
+            self._failing_since = now
+        elif now - self._failing_since >= _LOSING_S:
+            self.lost.set()
+
+    async def ensure_stream(self, config: StreamConfig) -> None:
+        """Creates the stream when it is absent. An existing one keeps its number of replicas.
+
+        Waits up to READY_WAIT_S for an engine that elects its leader, then raises `EngineAway`.
+        """
+        until = self._clock.monotonic() + READY_WAIT_S
+        while True:
+            try:
+                with self.operation(f"creating {config.name}"):
+                    await self._make_stream(config)
+                return
+            except EngineAway:
+                if self.lost.is_set() or self._clock.monotonic() >= until:
+                    raise
+                await self._clock.sleep(0.25)
+
+    async def _make_stream(self, config: StreamConfig) -> None:
+        try:
+            await self.streams.add_stream(config)
+        except nats.js.errors.APIError as error:
+            if error.err_code != _OTHER_CONFIGURATION:
+                raise
+            # Another version created it, or the cluster had another number of members then. The master changes the number
+            # of replicas once all members are there.
+            present = (await self.streams.stream_info(str(config.name))).config.num_replicas
+            await self.streams.update_stream(config.evolve(num_replicas=present))
+
+    async def move_leader(self, stream: str, *, to: str = "") -> None:
+        """Asks the stream's leader to hand over to the member `to`, or to any. Call it inside `operation`."""
+        request = encode({"placement": {"preferred": to}}) if to else b""
+        await self.client.request(f"$JS.API.STREAM.LEADER.STEPDOWN.{stream}", request, OPERATION_TIMEOUT_S)
+
+    async def close(self) -> None:
+        """Closes the connection and sets `lost`."""
+        self.lost.set()
+        try:
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                await self.client.close()
+        except (OSError, TimeoutError, nats.errors.Error):
+            pass  # the connection is closed anyway
+
+
+_AWAY_ERRORS = (
+    TimeoutError,
+    OSError,
+    nats.errors.TimeoutError,
+    nats.errors.NoRespondersError,
+    nats.errors.ConnectionClosedError,
+    nats.errors.ConnectionDrainingError,
+    nats.errors.ConnectionReconnectingError,
+    nats.errors.StaleConnectionError,
+    nats.errors.UnexpectedEOF,
+    nats.errors.NoServersError,
+    nats.errors.OutboundBufferLimitError,
+    nats.js.errors.NoStreamResponseError,
+    nats.js.errors.ServiceUnavailableError,
+)
+
+
+def _words(error: BaseException) -> str:
+    if isinstance(error, nats.js.errors.APIError) and error.description:
+        return error.description
+    return type(error).__name__
+
+
+async def open_session(
+    member: str, node_name: str, context: ssl.SSLContext, clock: Clock, inbox: str | None = None
+) -> EngineSession:
+    """A session with `member` (`host:port`); `Unreachable` with the reason."""
+    client = EngineClient()
+    client._transport = AllAddressesTransport()
+    failures: list[BaseException] = []
+    session = EngineSession(client, member, clock)
+
+    async def closed() -> None:
+        session.lost.set()
+
+    async def failed(error: BaseException) -> None:
+        del failures[:-1]
+        failures.append(error)
+
+    try:
+        async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            await client.connect(
+                [f"tls://{member}"],
+                name=node_name,
+                tls=context,
+                tls_hostname=SERVER_NAME,
+                tls_handshake_first=True,
+                allow_reconnect=False,
+                max_reconnect_attempts=1,
+                reconnect_time_wait=0,
+                ping_interval=PING_INTERVAL_S,
+                max_outstanding_pings=2,
+                inbox_prefix=inbox or "_INBOX",
+                closed_cb=closed,
+                error_cb=failed,
+            )
+    except (OSError, TimeoutError, nats.errors.Error) as error:
+        await session.close()
+        cause = failures[-1] if failures and isinstance(error, nats.errors.NoServersError) else error
+        raise _unreachable(cause) from error
+    except asyncio.CancelledError:
+        await session.close()
+        raise
+    return session
+
+
+def _unreachable(error: BaseException) -> Unreachable:
+    if isinstance(error, ssl.SSLError):
+        return IdentityRejected("TLS handshake refused: another cluster key or another cluster name")
+    if "Authorization Violation" in str(error):
+        return IdentityRejected("it knows no such identity")
+    return Unreachable(_reason(error))
+
+
+def _reason(error: BaseException) -> str:
+    if isinstance(error, ConnectionRefusedError):
+        return "nothing listens there"
+    if isinstance(error, TimeoutError):
+        return "no answer"
+    if isinstance(error, OSError) and error.strerror:
+        return error.strerror
+    return type(error).__name__
+
+
+def client_context(files: IdentityFiles) -> ssl.SSLContext:
+    """The TLS settings of a client of the engine: TLS 1.3, this node's certificate, and only the cluster's authority."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    try:
+        context.load_verify_locations(cafile=str(files.authority))
+        context.load_cert_chain(certfile=str(files.certificate), keyfile=str(files.key))
+    except OSError as error:
+        raise StoreError(str(files.certificate.parent), error.strerror or str(error)) from error
+    return context

@@ -1,0 +1,35 @@
+"""A transport for nats-py that tries all addresses of a server's name."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from urllib.parse import ParseResult
+
+from nats.aio.transport import TcpTransport
+
+from garrison.core.connect import connect_first, resolve
+
+_connections: Counter[str] = Counter()
+
+
+class AllAddressesTransport(TcpTransport):
+    """Each connection to a name begins with its next address, because a frozen server still accepts connections."""
+
+    def __init__(self) -> None:
+        super().__init__()  # type: ignore[no-untyped-call]
+
+    def __bool__(self) -> bool:
+        """Always true, because nats-py replaces a false transport, and its own is false until it is connected."""
+        return True
+
+    async def connect(self, uri: ParseResult, buffer_size: int, connect_timeout: int) -> None:
+        assert uri.hostname and uri.port
+        async with asyncio.timeout(connect_timeout):
+            addresses = await resolve(uri.hostname, uri.port)
+            first = _connections[uri.netloc] % len(addresses)
+            _connections[uri.netloc] += 1
+            opened = await connect_first(addresses[first:] + addresses[:first])
+            reader, writer = await asyncio.open_connection(sock=opened, limit=buffer_size)
+        self._bare_io_reader = self._io_reader = reader
+        self._bare_io_writer = self._io_writer = writer

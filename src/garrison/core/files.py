@@ -1,0 +1,79 @@
+"""Atomic writes: a temporary file is written, synced and renamed.
+
+After a full disk or a kill the old content is still there, and no reader sees an incomplete file.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+from collections.abc import Callable
+from pathlib import Path
+
+from garrison.core.errors import StoreError
+
+_SERIAL = itertools.count()
+
+
+def write_atomic(path: Path, content: bytes, mode: int = 0o640, *, durable: bool = True) -> None:
+    """Replace the content of `path`. Raises `StoreError` and keeps the old content after a failure."""
+    _write(path, content, mode, os.replace, durable=durable)
+
+
+def write_new(path: Path, content: bytes, mode: int = 0o640) -> bool:
+    """Create `path` with `content`; False when it exists already, which changes nothing."""
+    try:
+        _write(path, content, mode, os.link, durable=True)
+    except StoreError as error:
+        if isinstance(error.__cause__, FileExistsError):
+            return False
+        raise
+    return True
+
+
+def _write(
+    path: Path, content: bytes, mode: int, publish: Callable[[Path, Path], None], *, durable: bool
+) -> None:
+    """Write a temporary file; `publish` gives it the name `path`."""
+    aside = path.with_name(f".{path.name}.{os.getpid()}-{next(_SERIAL)}.tmp")
+    try:
+        descriptor = os.open(aside, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW, mode)
+        try:
+            _write_all(descriptor, content)
+            os.fchmod(descriptor, mode)
+            if durable:
+                os.fsync(descriptor)
+        finally:
+            os.close(descriptor)
+        publish(aside, path)
+        if durable:
+            sync_folder(path.parent)
+    except OSError as error:
+        raise StoreError(str(path), error.strerror or str(error)) from error
+    finally:
+        with contextlib.suppress(OSError):  # this fails too on a read-only mount
+            aside.unlink(missing_ok=True)
+
+
+def make_folder(folder: Path, mode: int = 0o777) -> None:
+    """Create `folder` and all folders above it. Raises `StoreError`."""
+    try:
+        folder.mkdir(mode=mode, parents=True, exist_ok=True)
+    except OSError as error:
+        raise StoreError(str(folder), error.strerror or str(error)) from error
+
+
+def _write_all(descriptor: int, content: bytes) -> None:
+    view = memoryview(content)
+    while view:
+        view = view[os.write(descriptor, view) :]
+
+
+def sync_folder(folder: Path) -> None:
+    """Make the names in `folder` durable. Raises `OSError`."""
+    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)

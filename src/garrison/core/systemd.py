@@ -1,0 +1,66 @@
+"""Reports to systemd: the service is ready, and its event loop still runs. Source: sd_notify(3).
+
+Each report is one datagram to the socket in NOTIFY_SOCKET. Without that variable, nothing is sent and no task runs.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import socket
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+
+from garrison.core.clock import Clock
+from garrison.core.log import printable
+from garrison.core.tasks import TaskSet
+
+log = logging.getLogger(__name__)
+
+REPORT_EVERY_S = 1.0
+"""Halved, an idle service wakes up twice as often; doubled, `systemctl start` returns later."""
+
+
+@dataclass(frozen=True, slots=True)
+class UnitState:
+    """`systemctl start` returns when `is_ready` is true, and `systemctl status` shows `text`."""
+
+    is_ready: bool
+    text: str
+
+
+@asynccontextmanager
+async def reporting(
+    clock: Clock, state: Callable[[], UnitState], environment: Mapping[str, str] = os.environ
+) -> AsyncIterator[None]:
+    """Feed the watchdog from the event loop during the block, and report each change of `state()`."""
+    task_set = TaskSet("systemd")
+    if address := environment.get("NOTIFY_SOCKET"):
+        task_set.start(_report(clock, state, address), name="report")
+    try:
+        yield
+    finally:
+        await task_set.end()
+
+
+async def _report(clock: Clock, state: Callable[[], UnitState], address: str) -> None:
+    target = "\0" + address[1:] if address.startswith("@") else address
+    reported, has_failed = None, False
+    # The socket stays open, so that a process without a free file descriptor can still report.
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as link:
+        link.setblocking(False)
+        while True:
+            current, lines = state(), ["WATCHDOG=1"]
+            if current != reported:
+                lines.append(f"STATUS={printable(current.text)}")
+                if current.is_ready:
+                    lines.append("READY=1")
+            try:
+                link.sendto("\n".join(lines).encode(), target)
+                reported, has_failed = current, False
+            except OSError as error:
+                if not has_failed:
+                    log.warning("Cannot report to systemd at %s: %s", address, error)
+                has_failed = True
+            await clock.sleep(REPORT_EVERY_S)

@@ -1,0 +1,161 @@
+"""Keeps the history of a running node: starts the sealer when work is due, deletes old files, and reports problems."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import os
+import signal
+from asyncio.subprocess import PIPE
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from garrison.config.model import HistoryConfig
+from garrison.core.clock import Clock
+from garrison.core.errors import StoreError
+from garrison.core.log import printable
+from garrison.core.process import die_with_parent, exit_text, python_command
+from garrison.core.tasks import Stop, pause
+from garrison.history.folder_store import all_folders
+from garrison.history.log_files_store import HISTORY, delete_old_log_files
+from garrison.history.segments import KINDS, current
+from garrison.history.source_logs import BLOCK_BYTES, STREAMS
+from garrison.history.upkeep_store import own_surveys, tidy
+
+log = logging.getLogger(__name__)
+
+POLL_S = 15.0
+"""Half starts twice as many sealers on a busy node; twice lets searches parse more JSON there."""
+SURVEY_S = 300.0
+"""Time between rounds while the log files hardly grow. Half lists all files twice as often; twice repairs later."""
+MAX_CHILD_S = 3600.0
+"""Half may end the sealing of a large file on a busy host; twice waits longer for a process that hangs."""
+NICE = 15
+
+
+async def run_child(module: str, *arguments: object, given: bytes = b"") -> list[str]:
+    """Run a module of this package at a low priority, and return its faults. `given` is its standard input."""
+    process = await asyncio.create_subprocess_exec(
+        *python_command(f"garrison.history.{module}", *map(str, arguments)),
+        stdin=PIPE,
+        stdout=PIPE,
+        preexec_fn=die_with_parent(signal.SIGKILL),
+    )
+    try:
+        with suppress(OSError):  # it has ended, or the node's own priority is lower
+            os.setpriority(os.PRIO_PROCESS, process.pid, NICE)
+        output, _ = await asyncio.wait_for(process.communicate(given), MAX_CHILD_S)
+    except TimeoutError:
+        return ["the process took too long and was stopped"]
+    finally:
+        if process.returncode is None:
+            process.kill()
+            await process.wait()
+    faults = [printable(line, 250) for line in output.decode("utf-8", "replace").splitlines()]
+    return [*faults, f"the process failed: {exit_text(process.returncode)}"] if process.returncode else faults
+
+
+class HistoryKeeper:
+    """The history below `logs`. `since` has the time of the oldest record of each kind in seconds, or 0."""
+
+    def __init__(
+        self,
+        logs: Path,
+        config: HistoryConfig,
+        clock: Clock,
+        undelivered: Callable[[], Mapping[Path, str]] = dict,
+    ) -> None:
+        """`undelivered` is called in a thread; see `delete_old_log_files`."""
+        self._undelivered = undelivered
+        self._logs = logs
+        self._config = config
+        self._clock = clock
+        self._has_work = False
+        self.since = dict.fromkeys(KINDS, 0.0)
+        self.deleted_until = dict.fromkeys(KINDS, 0)
+        """The time of the newest deleted record of each kind, rounded up to seconds; 0 without one."""
+        self.problems: list[str] = []
+
+    async def run(self, stop: Stop) -> None:
+        """Do a round at the start, when the log files have grown, and every few minutes."""
+        seen, due_s = None, 0.0
+        while True:
+            growth = await asyncio.to_thread(self._growth)
+            if growth != seen or self._clock.monotonic() >= due_s:
+                await self.round()
+                has_backlog = self._has_work and not self.problems
+                wait_s = 0 if has_backlog else min(SURVEY_S, self._config.seal_after_s)
+                seen, due_s = growth, self._clock.monotonic() + wait_s
+            if not await pause(self._clock, min(POLL_S, self._config.seal_after_s), stop):
+                return
+
+    def _growth(self) -> list[tuple[int, int]]:
+        """Return a value that changes with each new block of the open log files."""
+        found = []
+        for stream in STREAMS.values():
+            with suppress(OSError):
+                stat = (self._logs / stream.link_path).stat()
+                found.append((stat.st_ino, (stat.st_size - 1) // BLOCK_BYTES))
+        return found
+
+    async def round(self) -> None:
+        """Check one segment, seal, merge and delete once."""
+        now_ms, faults, losses = int(self._clock.now().timestamp() * 1000), list[str](), list[str]()
+        readers: list[str] = []
+        try:
+            await asyncio.to_thread(self._scrub, now_ms)
+            await asyncio.to_thread(self._survey, now_ms)
+            if self._has_work:
+                faults += await run_child("sealer", self._logs, now_ms, self._config.seal_after_s)
+            await asyncio.to_thread(tidy, self._logs, self._config, now_ms)
+            unreadable, losses = await asyncio.to_thread(self._survey, now_ms)
+            faults += unreadable
+            readers = await asyncio.to_thread(self._delete_old_log_files, now_ms)
+        except (OSError, StoreError) as error:
+            faults.append(str(error))
+        problems = [
+            *(
+                f"the history is not up to date: check the disk, or move a damaged file away ({each})"
+                for each in faults[:1]
+            ),
+            *(
+                f"a file of the history is damaged: restore it from a copy, or delete {each}"
+                for each in losses[:1]
+            ),
+            *(
+                f"old log files are not deleted yet, because {reader} has not read them: see logs/ossec.log"
+                for reader in readers
+                if reader != HISTORY or not self._has_work  # else it reads them in the next round
+            ),
+        ]
+        for problem in set(problems) - set(self.problems):
+            log.warning("%s", problem)
+        self.problems = problems
+
+    def _delete_old_log_files(self, now_ms: int) -> list[str]:
+        return delete_old_log_files(self._logs, self._config, self._undelivered(), now_ms)
+
+    def _scrub(self, now_ms: int) -> None:
+        """Verify one segment after the other, because a changed byte can give wrong values without an error."""
+        segments = [
+            (folder, each) for folder in all_folders(self._logs) for each in current(folder.segments())
+        ]
+        if segments:
+            folder, segment = segments[int(now_ms / 1000 / SURVEY_S) % len(segments)]
+            if not folder.verify(segment):
+                log.warning("%s has a wrong checksum and is no longer read.", folder.path / segment.path)
+
+    def _survey(self, now_ms: int) -> tuple[list[str], list[str]]:
+        """Update the state; return the unreadable log files and the paths of lost segments."""
+        surveys = own_surveys(self._logs, now_ms)
+        self.since = {survey.folder.kind: survey.since_ms() / 1000 for survey in surveys}
+        self.deleted_until = {
+            survey.folder.kind: math.ceil(survey.folder.deleted_until_ms() / 1000) for survey in surveys
+        }
+        self._has_work = any(survey.due(self._config.seal_after_s) or survey.merges() for survey in surveys)
+        losses = [
+            f"logs/history/{survey.folder.kind}/{each.path}" for survey in surveys for each in survey.lost()
+        ]
+        return [fault for survey in surveys for fault in survey.faults], losses

@@ -1,0 +1,169 @@
+"""Starts a job on all nodes, and collects their progress and reports.
+
+No node leads a job. Each one knows the others from the header, so any of them can show or stop it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Iterable, Sequence
+
+from garrison.coordination.dispatcher import Dispatcher, gather_answers, handler
+from garrison.coordination.transfer import Chunk, Transfer
+from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
+from garrison.core.errors import Refused
+from garrison.core.log import printable
+from garrison.core.rpc import read_question
+from garrison.history.rehearsal.node_jobs import KeptJob, NodeJobs
+from garrison.history.rehearsal.orders import JobHeader, JobOrder, JobRequest, describe_task
+from garrison.history.rehearsal.rpc import (
+    PIECE_BYTES,
+    AskJobProgress,
+    JobPiece,
+    JobProgress,
+    JobStatus,
+    ReadJobReport,
+    RunJob,
+    SendOrderPiece,
+    ShowJob,
+    StartJob,
+    pieces_of,
+)
+from garrison.history.rehearsal.status import failed, final_status, running_status
+from garrison.registry.model import Agent
+
+log = logging.getLogger(__name__)
+
+MAX_SILENCE_S = 30.0
+"""Time without an answer after which a node counts as failed. Halved: an election of the engine spoils a long job;
+doubled: the result waits longer for a dead node."""
+
+
+class ClusterJobs:
+    """The jobs for tools and the API. `nodes` returns this node first, then all others, also those that are down."""
+
+    def __init__(
+        self,
+        own: NodeJobs,
+        dispatcher: Dispatcher,
+        clock: Clock,
+        entropy: Entropy,
+        *,
+        nodes: Callable[[], Sequence[str]],
+        agents: Callable[[], Iterable[Agent]],
+    ) -> None:
+        self._own = own
+        self._dispatcher = dispatcher
+        self._clock = clock
+        self._entropy = entropy
+        self._nodes = nodes
+        self._agents = agents
+
+    @handler
+    async def start(self, question: StartJob) -> JobHeader:
+        """Return the header of the new job. `Refused` for an invalid request, or if this node has too many jobs."""
+        request = await asyncio.to_thread(
+            read_question, bytes(self._own.uploaded(question.upload)), JobRequest
+        )
+        kind, about = describe_task(request.task)
+        header = JobHeader(
+            id=self._entropy.bytes(8).hex(),
+            kind=kind,
+            about=about,
+            period=request.period,
+            group=request.group,
+            max_alerts_per_day=request.max_alerts_per_day,
+            started_at=self._clock.now().timestamp(),
+            started_by=question.asked_by,
+            nodes=tuple(self._nodes()),
+        )
+        order = JobOrder(header=header, task=request.task, agents=self._members(request.group))
+        pieces = await asyncio.to_thread(pieces_of, order)
+        job = self._own.begin(order)
+        log.info("%s started job %s (%s).", printable(question.asked_by), header.id, kind)
+        async with job.lock:
+            sent = await gather_answers({node: self._send(node, pieces) for node in header.nodes[1:]})
+            job.nodes |= {node: failed(str(error)) for node, error in sent.failures.items()}
+        return header
+
+    def _members(self, group: str) -> tuple[str, ...] | None:
+        if not group:
+            return None
+        if members := tuple(agent.id for agent in self._agents() if group in agent.groups):
+            return members
+        raise Refused(f"No agent is in the group '{printable(group)}'", 1000)
+
+    async def _send(self, node: str, pieces: Sequence[JobPiece]) -> None:
+        upload, order = pieces[0].upload, b"".join(piece.data for piece in pieces)
+
+        async def move(offset: int, length: int, timeout_s: float) -> Chunk:
+            data = order[offset : offset + length]
+            await self._dispatcher.ask(node, SendOrderPiece(JobPiece(upload, offset, data)), timeout_s)
+            return Chunk(data, len(order))
+
+        await self._dispatcher.transfers.run(
+            Transfer(
+                name=f"a job to {node}",
+                peer=node,
+                move=move,
+                max_bytes=len(order),
+                max_chunk_bytes=PIECE_BYTES,
+            )
+        )
+        await self._dispatcher.ask(node, RunJob(upload))
+
+    @handler
+    async def show(self, question: ShowJob) -> JobStatus:
+        """Return the job's status. The first call after the end merges the reports, and later calls repeat its answer."""
+        job = self._own.find(question.job)
+        if question.stop:
+            job.stop.set()
+        async with job.lock:
+            if job.final is None:
+                nodes = await self._progress(job)
+                if not all(each.is_over for each in nodes.values()):
+                    return running_status(job.header, nodes)
+                job.final = await self._merge(job.header, nodes)
+            return job.final
+
+    async def _progress(self, job: KeptJob) -> dict[str, JobProgress]:
+        """Ask the nodes that are not finished. A stop is repeated, because a node may have missed it."""
+        known = dict.fromkeys(job.header.nodes, JobProgress(state="waiting")) | job.nodes
+        unfinished = [node for node, progress in known.items() if not progress.is_over]
+        answers, failures = await self._dispatcher.ask_all(
+            unfinished, AskJobProgress(job.header.id, job.stop.is_set())
+        )
+        now = self._clock.monotonic()
+        job.silent_since = {node: job.silent_since.get(node, now) for node in failures}
+        job.nodes = known | answers
+        for node, error in failures.items():
+            if isinstance(error, Refused) or now - job.silent_since[node] >= MAX_SILENCE_S:
+                job.nodes[node] = failed(str(error))
+        return job.nodes
+
+    async def _merge(self, header: JobHeader, nodes: dict[str, JobProgress]) -> JobStatus:
+        sizes = {node: each.report_bytes for node, each in nodes.items() if each.report_bytes}
+        reports, failures = await gather_answers(
+            {node: self._report(node, header.id, size) for node, size in sizes.items()}
+        )
+        nodes = nodes | {node: failed(str(error)) for node, error in failures.items()}
+        names = {"000": "manager"} | {agent.id: agent.name for agent in self._agents()}
+        return await asyncio.to_thread(final_status, header, nodes, reports, names)
+
+    async def _report(self, node: str, job: str, size: int) -> bytes:
+        async def move(offset: int, length: int, timeout_s: float) -> Chunk:
+            return Chunk(
+                await self._dispatcher.ask(node, ReadJobReport(job, offset, length=length), timeout_s), size
+            )
+
+        return await self._dispatcher.transfers.read(
+            Transfer(
+                name=f"the report of {node}",
+                peer=node,
+                move=move,
+                max_bytes=size,
+                max_chunk_bytes=PIECE_BYTES,
+            )
+        )

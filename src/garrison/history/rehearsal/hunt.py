@@ -1,0 +1,114 @@
+"""A hunt: the past events that contain an indicator, counted by indicator, day and sender. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from garrison.analysis.event import Arrival
+from garrison.core.log import printable
+from garrison.history.rehearsal.indicators import IndicatorSearch
+from garrison.history.rehearsal.period import (
+    DAY_S,
+    MAX_SAMPLE_CHARACTERS,
+    MAX_SAMPLES,
+    Amount,
+    JobValue,
+    Moment,
+    SampleEvent,
+    sample_event,
+)
+
+MAX_SENDERS = 100
+"""Named senders of one indicator on one node. Halved: more hosts count as OTHER_SENDERS; doubled: larger reports."""
+OTHER_SENDERS = "(others)"
+
+
+class Sighting(JobValue, frozen=True, kw_only=True):
+    """The events with one indicator. `days` counts them by days since 1970; `samples` are the oldest ones."""
+
+    indicator: str
+    events: Amount
+    first_at: Moment
+    last_at: Moment
+    days: dict[int, Amount]
+    senders: dict[str, Amount]
+    samples: tuple[SampleEvent, ...]
+
+
+class HuntResult(JobValue, frozen=True, kw_only=True, tag="hunt"):
+    """The sightings of one node or of all nodes."""
+
+    sightings: tuple[Sighting, ...]
+
+
+@dataclass(slots=True)
+class _SightingCounts:
+    first_at: float = float("inf")
+    last_at: float = 0.0
+    days: Counter[int] = field(default_factory=Counter)
+    senders: Counter[str] = field(default_factory=Counter)
+    samples: list[SampleEvent] = field(default_factory=list)
+
+
+class IndicatorHunt:
+    """One hunt on one node."""
+
+    def __init__(self, indicators: Sequence[str]) -> None:
+        self._search = IndicatorSearch(indicators)
+        self._counts: dict[str, _SightingCounts] = defaultdict(_SightingCounts)
+        self._sample_characters = 0
+
+    def feed(self, arrivals: Sequence[Arrival]) -> None:
+        """Search the next events."""
+        for arrival in arrivals:
+            for indicator in self._search.find(arrival.message):
+                self._count(self._counts[indicator], arrival)
+
+    def _count(self, counts: _SightingCounts, arrival: Arrival) -> None:
+        counts.first_at, counts.last_at = min(counts.first_at, arrival.at), max(counts.last_at, arrival.at)
+        counts.days[int(arrival.at // DAY_S)] += 1
+        agent, bracket, _ = arrival.location.partition(b")")
+        sender = printable(agent + bracket)
+        counts.senders[
+            sender if sender in counts.senders or len(counts.senders) < MAX_SENDERS else OTHER_SENDERS
+        ] += 1
+        if len(counts.samples) < MAX_SAMPLES and self._sample_characters < MAX_SAMPLE_CHARACTERS:
+            counts.samples.append(sample_event(arrival))
+            self._sample_characters += len(counts.samples[-1].log)
+
+    def report(self) -> HuntResult:
+        """Return the sightings so far."""
+        return _result(self._counts)
+
+
+def merge_sightings(reports: Sequence[HuntResult]) -> HuntResult:
+    """Return the sum of the nodes' reports, the most frequent indicator first."""
+    merged: dict[str, _SightingCounts] = defaultdict(_SightingCounts)
+    for each in (sighting for report in reports for sighting in report.sightings):
+        counts = merged[each.indicator]
+        counts.first_at, counts.last_at = (
+            min(counts.first_at, each.first_at),
+            max(counts.last_at, each.last_at),
+        )
+        counts.days.update(each.days)
+        counts.senders.update(each.senders)
+        counts.samples += each.samples
+    return _result(merged)
+
+
+def _result(found: dict[str, _SightingCounts]) -> HuntResult:
+    sightings = (
+        Sighting(
+            indicator=indicator,
+            events=counts.days.total(),
+            first_at=counts.first_at,
+            last_at=counts.last_at,
+            days=dict(counts.days),
+            senders=dict(counts.senders.most_common()),
+            samples=tuple(sorted(counts.samples, key=lambda sample: sample.at)[:MAX_SAMPLES]),
+        )
+        for indicator, counts in found.items()
+    )
+    return HuntResult(sightings=tuple(sorted(sightings, key=lambda each: (-each.events, each.indicator))))

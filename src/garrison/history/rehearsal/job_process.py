@@ -1,0 +1,223 @@
+"""The process of one job. It reads the node's history at low priority, and changes nothing.
+
+    standard input     one `ProcessOrder`
+    standard output    lines of `JobProgress`; the last one is followed by the `report_bytes` of the report
+
+After SIGTERM it reports on the events that it has read.
+"""
+
+from __future__ import annotations
+
+import os
+import resource
+import signal
+import sys
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from itertools import islice
+from pathlib import Path
+
+import duckdb
+
+from garrison.analysis.compile import compile_usable
+from garrison.analysis.event import Arrival
+from garrison.analysis.source import with_files
+from garrison.core.errors import GarrisonError, RuleError
+from garrison.core.garbage import collect_rarely, no_collection
+from garrison.core.rpc import decode, encode
+from garrison.history.reader import HistoryReader
+from garrison.history.rehearsal.activity import STATEMENT, ActivityCounts
+from garrison.history.rehearsal.changes import NodeChanges
+from garrison.history.rehearsal.hunt import HuntResult, IndicatorHunt
+from garrison.history.rehearsal.orders import HuntTask, ProcessOrder, RehearsalTask
+from garrison.history.rehearsal.replay import RulesetReplay, change_notes
+from garrison.history.rehearsal.rpc import MAX_REPORT_BYTES, JobProgress, JobState
+from garrison.history.rehearsal.silence import NodeActivity
+from garrison.history.rehearsal.status import bounded_notes, failed
+from garrison.history.segments import Kind
+from garrison.history.text import from_engine_text
+
+NICENESS = 10
+"""A job gets a tenth of a core that the node needs. Halved: a quarter; doubled: jobs starve on a busy host."""
+HEAD_START_S = 1.5
+"""CPU time before the priority drops. Halved: on a busy host, an error in a rule shows only after a long wait; doubled:
+each job competes with live events for longer."""
+BATCH = 500
+"""Events that pass each stage together. Halved: the stages evict each other from the caches; doubled: slower stops."""
+PROGRESS_EVERY_S = 0.25
+"""Halved: the node reads twice as many lines; doubled: the shown progress lags."""
+
+_ALERTS = """
+SELECT "agent.id", format('[{}] ({}) {}', "agent.id", coalesce("agent.name", ''), coalesce("log.file.path", '')),
+    concat_ws(' ', log, list_string_agg(list_filter(decoded, lambda x: NOT contains(lower(log), lower(x))))),
+    at_ms / 1000
+FROM (
+    SELECT *, coalesce("event.original", record) AS log, list_concat("related.ip", "related.hash") AS decoded
+    FROM records
+)
+"""
+"""Decoded addresses and hashes follow a log that lacks them, as the log of an added file lacks its hashes."""
+
+
+class HistoryJob:
+    """One order on one node. Blocking. `tell` gets the progress while the job runs."""
+
+    def __init__(self, given: ProcessOrder, tell: Callable[[JobProgress], object]) -> None:
+        self._given = given
+        self._period, self._agents = given.order.header.period, given.order.agents
+        self._tell = tell
+        self._told_at = 0.0
+        self._events = self._total = 0
+        self._first_at: float | None = None
+        self._notes: list[str] = []
+        self._gaps: list[str] = []
+        self._is_stopped = False
+
+    def stop(self) -> None:
+        """End the job after the present batch."""
+        self._is_stopped = True
+
+    def run(self) -> tuple[JobProgress, bytes]:
+        """Return the last progress and the encoded report, which is empty after a failure."""
+        task = self._given.order.task
+        try:
+            if isinstance(task, RehearsalTask):
+                found: object = self._rehearse(task)
+            else:
+                found = self._hunt(task) if isinstance(task, HuntTask) else self._count_activity()
+        except RuleError as error:
+            return failed("\n".join(str(fault) for fault in error.faults if not fault.is_warning)), b""
+        except (GarrisonError, OSError, duckdb.Error) as error:
+            return failed(str(error)), b""
+        report = b"" if found is None else encode(found)
+        if len(report) > MAX_REPORT_BYTES:
+            return failed(
+                f"the report has more than {MAX_REPORT_BYTES:,} bytes: choose a shorter period"
+            ), b""
+        return self._progress("stopped" if self._is_stopped else "done", len(report)), report
+
+    def _rehearse(self, task: RehearsalTask) -> NodeChanges:
+        given, since = self._given, self._period.since
+        with no_collection():
+            replay = RulesetReplay(
+                given.ruleset,
+                with_files(given.ruleset, task.files),
+                since=since,
+                host_name=given.host_name.encode(),
+                memory_bytes=given.memory_bytes,
+            )
+        with self._history("events", max(0.0, since - replay.warm_up_s), since) as reader:
+            for batch in self._batches(reader.arrivals(self._agents)):
+                replay.feed(batch)
+        self._feed_events(replay.feed)
+        self._notes += [*change_notes(given.ruleset, task.files), *replay.notes()]
+        return replay.report()
+
+    def _hunt(self, task: HuntTask) -> HuntResult:
+        """Search the events, and before the oldest event the alerts, because a node keeps those for longer."""
+        hunt = IndicatorHunt(task.indicators)
+        self._feed_events(hunt.feed)
+        with self._history("alerts", self._period.since, self._first_at or self._period.until) as reader:
+            if alerts := reader.count(self._agents):
+                self._total += alerts
+                self._notes.append(
+                    f"For the time before the oldest kept event, only {alerts:,} alerts can be searched."
+                )
+                wanted = self._agents and frozenset(self._agents)
+                rows = (
+                    row
+                    for part in reader.stream(reader.parts, _ALERTS, ())
+                    for row in part
+                    if wanted is None or row[0] in wanted
+                )
+                self._feed(
+                    hunt.feed,
+                    [
+                        (
+                            Arrival("1", from_engine_text(place or ""), from_engine_text(log), at)
+                            for _, place, log, at in rows
+                        )
+                    ],
+                )
+        return hunt.report()
+
+    def _count_activity(self) -> NodeActivity | None:
+        """Return None after a stop, because all sources would seem silent in the unread time."""
+        counts = ActivityCounts(self._period)
+        with self._history("events", self._period.since, self._period.until) as reader:
+            self._total = reader.count()
+            for row in reader.query(STATEMENT, counts.values):
+                if self._is_stopped:
+                    return None
+                self._advance(*counts.add(row))
+        if counts.is_cut:
+            self._gaps.append("There are too many senders or programs: the newest ones were not checked.")
+        return counts.report(compile_usable(self._given.ruleset).program)
+
+    @contextmanager
+    def _history(self, kind: Kind, since: float, until: float) -> Iterator[HistoryReader]:
+        with HistoryReader(Path(self._given.logs), kind, since, until) as reader:
+            yield reader
+            self._gaps += [f"not read: {fault}" for fault in reader.faults]
+            sealed = sum(segment.damaged for part in reader.parts for segment in part.segments)
+            if sealed or reader.damaged:
+                self._gaps.append(f"not read: damaged lines in the files of the {kind}")
+
+    def _feed_events(self, feed: Callable[[list[Arrival]], None]) -> None:
+        with self._history("events", self._period.since, self._period.until) as reader:
+            self._total = reader.count(self._agents)
+            self._feed(feed, reader.arrivals(self._agents))
+
+    def _feed(self, feed: Callable[[list[Arrival]], None], parts: Iterable[Iterable[Arrival]]) -> None:
+        for batch in self._batches(parts):
+            feed(batch)
+            self._advance(len(batch), min(each.at for each in batch))
+
+    def _batches(self, parts: Iterable[Iterable[Arrival]]) -> Iterator[list[Arrival]]:
+        for part in map(iter, parts):
+            while batch := list(islice(part, BATCH)):
+                if self._is_stopped:
+                    return
+                yield batch
+
+    def _advance(self, events: int, first_at: float) -> None:
+        self._events += events
+        self._first_at = min(first_at, self._first_at or first_at)
+        if time.monotonic() - self._told_at >= PROGRESS_EVERY_S:
+            self._told_at = time.monotonic()
+            self._tell(self._progress("running"))
+
+    def _progress(self, state: JobState, report_bytes: int = 0) -> JobProgress:
+        return JobProgress(
+            state=state,
+            events=self._events,
+            total=max(self._total, self._events),
+            first_at=self._first_at,
+            has_gaps=bool(self._gaps),
+            notes=bounded_notes(dict.fromkeys(self._gaps + self._notes)),
+            report_bytes=report_bytes,
+        )
+
+
+def _write(progress: JobProgress, report: bytes = b"") -> None:
+    sys.stdout.buffer.write(encode(progress) + b"\n" + report)
+    sys.stdout.buffer.flush()
+
+
+def main() -> None:
+    """Run the order on standard input."""
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl+C in the node's terminal is meant for the node
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    with suppress(OSError):  # without memory, the kernel then ends this process instead of the node
+        Path("/proc/self/oom_score_adj").write_text("1000")
+    job = HistoryJob(decode(sys.stdin.buffer.read(), ProcessOrder), _write)
+    signal.signal(signal.SIGTERM, lambda *_: job.stop())
+    signal.signal(signal.SIGPROF, lambda *_: os.nice(NICENESS))
+    signal.setitimer(signal.ITIMER_PROF, HEAD_START_S)
+    collect_rarely()
+    _write(*job.run())
+
+
+if __name__ == "__main__":
+    main()

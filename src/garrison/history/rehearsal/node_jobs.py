@@ -1,0 +1,219 @@
+"""The jobs of one node. Each runs in a child process, which the node can stop and which frees all its memory."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
+
+from garrison.coordination.dispatcher import handler
+from garrison.core.clock import Clock
+from garrison.core.errors import GarrisonError, Refused
+from garrison.core.process import die_with_parent, exit_text, python_command
+from garrison.core.rpc import Acknowledged, decode, encode, read_question
+from garrison.core.tasks import Stop, TaskSet, pause
+from garrison.history.rehearsal.orders import JobHeader, JobOrder, ProcessOrder
+from garrison.history.rehearsal.rpc import (
+    MAX_ORDER_BYTES,
+    PIECE_BYTES,
+    UNKNOWN_JOB,
+    AskJobProgress,
+    JobPiece,
+    JobProgress,
+    JobStatus,
+    ListJobs,
+    ReadJobReport,
+    RunJob,
+    SendOrderPiece,
+    SendRequestPiece,
+)
+from garrison.history.rehearsal.status import failed
+
+MAX_RUNNING = 2
+"""Halved: a long hunt blocks every rehearsal; doubled: the processes need twice the memory."""
+MAX_OPEN = 4
+"""Jobs that run or wait, and open uploads. Halved: no job can wait; doubled: their orders hold twice the memory."""
+MAX_KEPT = 12
+"""Halved: results vanish while a team still reads them; doubled: their reports hold twice the memory."""
+KEEP_S = 86_400.0
+"""Age at which a job is forgotten. Halved: last evening's result is gone; doubled: reports hold memory for longer."""
+MAX_RUN_S = 12 * 3_600.0
+"""Halved: a month of a busy node is cut short; doubled: a forgotten job blocks others for a whole day."""
+STOP_WITHIN_S = 15.0
+"""Time for a stopped process to report. Halved: a busy host loses the partial result; doubled: stops take longer."""
+UPLOAD_WITHIN_S = 120.0
+"""Halved: large orders fail on slow links; doubled: a killed tool's upload holds memory for longer."""
+
+COMMAND = python_command("garrison.history.rehearsal.job_process")
+
+
+@dataclass(slots=True)
+class KeptJob:
+    """A job on this node. `cluster_serve` keeps its knowledge of the other nodes in the last four members."""
+
+    header: JobHeader
+    began: float
+    progress: JobProgress = field(default_factory=lambda: JobProgress(state="waiting"))
+    report: bytes = b""
+    stop: Stop = field(default_factory=Stop)
+    task: asyncio.Task[None] | None = None
+    nodes: dict[str, JobProgress] = field(default_factory=dict)
+    silent_since: dict[str, float] = field(default_factory=dict)
+    final: JobStatus | None = None
+    lock: asyncio.Lock = field(default_factory=asyncio.Lock)
+
+
+class NodeJobs:
+    """Runs orders and keeps their reports in memory. `prepare` adds the node's ruleset to an order, and may block."""
+
+    def __init__(self, prepare: Callable[[JobOrder], ProcessOrder], clock: Clock) -> None:
+        self._prepare = prepare
+        self._clock = clock
+        self._jobs: dict[str, KeptJob] = {}
+        self._uploads: dict[str, tuple[float, bytearray]] = {}
+        self._slots = asyncio.Semaphore(MAX_RUNNING)
+        self._tasks = TaskSet("jobs")
+
+    async def run(self, stop: Stop) -> None:
+        """Forget old jobs and uploads until `stop`, then end all processes."""
+        try:
+            while await pause(self._clock, UPLOAD_WITHIN_S, stop):
+                now = self._clock.monotonic()
+                self._uploads = {
+                    name: each for name, each in self._uploads.items() if now - each[0] < UPLOAD_WITHIN_S
+                }
+                self._jobs = {
+                    name: job
+                    for name, job in self._jobs.items()
+                    if now - job.began < KEEP_S or not job.progress.is_over
+                }
+        finally:
+            await self._tasks.end()
+
+    def find(self, job: str) -> KeptJob:
+        """Return a job by its id; `Refused` for an unknown one."""
+        if job not in self._jobs:
+            raise Refused(
+                f"The node does not know job {job}: the job is too old, or the node was down", UNKNOWN_JOB
+            )
+        return self._jobs[job]
+
+    def uploaded(self, upload: str) -> bytearray:
+        """Return the bytes of an upload; `Refused` for an unknown one."""
+        if upload not in self._uploads:
+            raise Refused(
+                "The upload of the job took too long, or too many jobs began at once: try again", 1000
+            )
+        return self._uploads[upload][1]
+
+    @handler
+    async def _request_piece(self, question: SendRequestPiece) -> Acknowledged:
+        return self._store(question.piece)
+
+    @handler
+    async def _order_piece(self, question: SendOrderPiece) -> Acknowledged:
+        return self._store(question.piece)
+
+    def _store(self, piece: JobPiece) -> Acknowledged:
+        """Add a piece to its upload. A new upload replaces the oldest one, and a repeated piece changes nothing."""
+        if piece.offset == 0:
+            _, known = self._uploads.pop(piece.upload, (0.0, bytearray()))
+            self._uploads[piece.upload] = self._clock.monotonic(), known
+            if len(self._uploads) > MAX_OPEN:
+                del self._uploads[next(iter(self._uploads))]
+        data, end = self.uploaded(piece.upload), piece.offset + len(piece.data)
+        if piece.offset > len(data) or end > MAX_ORDER_BYTES:
+            raise Refused("The piece does not continue the upload, or the upload is too large", 1000)
+        data[piece.offset : end] = piece.data
+        return Acknowledged()
+
+    @handler
+    async def run_order(self, question: RunJob) -> Acknowledged:
+        """Begin the order of another node."""
+        self.begin(await asyncio.to_thread(read_question, bytes(self.uploaded(question.upload)), JobOrder))
+        return Acknowledged()
+
+    def begin(self, order: JobOrder) -> KeptJob:
+        """Return the job of an order, which runs as soon as a slot is free. `Refused` if too many jobs are open."""
+        if order.header.id in self._jobs:
+            return self._jobs[order.header.id]
+        unfinished = [name for name, job in self._jobs.items() if not job.progress.is_over]
+        if len(unfinished) >= MAX_OPEN:
+            raise Refused(f"{MAX_OPEN} jobs are not finished yet: wait, or stop one with garrison jobs", 1000)
+        if len(self._jobs) >= MAX_KEPT:
+            del self._jobs[next(name for name in self._jobs if name not in unfinished)]
+        job = self._jobs[order.header.id] = KeptJob(order.header, self._clock.monotonic())
+        job.task = self._tasks.start(self._run_job(job, order), name=order.header.id)
+        return job
+
+    @handler
+    async def list_jobs(self, question: ListJobs) -> list[JobHeader]:
+        """Return the headers, the newest first."""
+        return [job.header for job in reversed(self._jobs.values())]
+
+    @handler
+    async def progress(self, question: AskJobProgress) -> JobProgress:
+        """Return the job's progress on this node."""
+        job = self.find(question.job)
+        if question.stop:
+            job.stop.set()
+            if job.progress.state == "waiting" and job.task is not None:
+                job.task.cancel()
+                job.progress = JobProgress(state="stopped")
+        return job.progress
+
+    @handler
+    async def report_piece(self, question: ReadJobReport) -> bytes:
+        """Return a piece of the job's report."""
+        return self.find(question.job).report[
+            question.offset : question.offset + (question.length or PIECE_BYTES)
+        ]
+
+    async def _run_job(self, job: KeptJob, order: JobOrder) -> None:
+        reason = "the job ended with an internal error: see logs/ossec.log"
+        try:
+            async with self._slots:
+                job.progress = JobProgress(state="running")
+                code = await self._run_process(
+                    job, await asyncio.to_thread(lambda: encode(self._prepare(order)))
+                )
+            reason = f"the process of the job gave no report: {exit_text(code)}"
+        except (GarrisonError, OSError) as error:
+            reason = str(error)
+        finally:
+            if not job.progress.is_over:
+                job.progress = replace(job.progress, state="stopped") if job.stop.is_set() else failed(reason)
+
+    async def _run_process(self, job: KeptJob, order: bytes) -> int:
+        """Return the exit status of the job's process. `process_serve` describes its input and output."""
+        pipe = asyncio.subprocess.PIPE
+        process = await asyncio.create_subprocess_exec(
+            *COMMAND, stdin=pipe, stdout=pipe, limit=PIECE_BYTES, preexec_fn=die_with_parent(signal.SIGKILL)
+        )
+        assert process.stdin is not None and process.stdout is not None
+        watch = self._tasks.start(self._end_in_time(job, process), name="limit")
+        try:
+            process.stdin.write(order)
+            process.stdin.close()
+            with suppress(asyncio.IncompleteReadError):  # the exit status says why the output ends early
+                while not job.progress.is_over:
+                    progress = decode(await process.stdout.readuntil(), JobProgress)
+                    job.report = await process.stdout.readexactly(progress.report_bytes)
+                    job.progress = progress
+            return await process.wait()
+        finally:
+            watch.cancel()
+            with suppress(ProcessLookupError):
+                process.kill()
+            await process.wait()
+
+    async def _end_in_time(self, job: KeptJob, process: asyncio.subprocess.Process) -> None:
+        await pause(self._clock, MAX_RUN_S, job.stop)
+        with suppress(ProcessLookupError):
+            process.terminate()
+            await self._clock.sleep(STOP_WITHIN_S)
+            process.kill()

@@ -1,0 +1,160 @@
+"""The questions about jobs and their answers. Values only.
+
+Requests, orders and reports may be longer than one message, so they travel in pieces:
+
+    tool ─▶ its node     SendRequestPiece ..., StartJob, ShowJob ...
+    node ─▶ each node    SendOrderPiece ..., RunJob, AskJobProgress ..., ReadJobReport ...
+"""
+
+from __future__ import annotations
+
+import hashlib
+from typing import Annotated, Literal
+
+from msgspec import Meta
+
+from garrison.core.errors import Refused
+from garrison.core.rpc import (
+    Acknowledged,
+    ChunkQuestion,
+    Question,
+    SignedQuestion,
+    Via,
+    encode,
+    row,
+    text_limit,
+)
+from garrison.history.rehearsal.changes import RehearsalResult
+from garrison.history.rehearsal.hunt import HuntResult
+from garrison.history.rehearsal.orders import JobHeader, JobId, JobOrder, JobRequest
+from garrison.history.rehearsal.period import Amount, JobValue, Moment
+from garrison.history.rehearsal.silence import SilenceResult
+
+PIECE_BYTES = 256 << 10
+"""Halved: twice as many calls; doubled: a piece in Base64 does not fit through the control socket."""
+MAX_ORDER_BYTES = 32 << 20
+"""Halved: a whole ruleset with large lists is refused; doubled: waiting jobs hold twice the memory."""
+MAX_REPORT_BYTES = 32 << 20
+"""One node's report. Halved: a check of 100,000 log files fails; doubled: kept jobs hold twice the memory."""
+MAX_NOTES = 20
+"""Notes of one node. Halved: authors see fewer errors at once; doubled: the notes hide the result."""
+MAX_NOTE_CHARACTERS = 1_000
+"""Halved: errors lose their advice; doubled: one note fills a screen."""
+UNKNOWN_JOB = 404
+
+JobState = Literal["waiting", "running", "done", "stopped", "failed"]
+JobResult = RehearsalResult | HuntResult | SilenceResult
+
+
+class JobProgress(JobValue, frozen=True, kw_only=True):
+    """A job on one node. It read `events` of about `total`, the oldest at `first_at`.
+
+    `notes` are warnings, or the reasons of a failure. `has_gaps`: the history could not give all events of the period.
+    """
+
+    state: JobState
+    events: Amount = 0
+    total: Amount = 0
+    first_at: Moment | None = None
+    has_gaps: bool = False
+    notes: Annotated[
+        tuple[Annotated[str, text_limit(MAX_NOTE_CHARACTERS)], ...], Meta(max_length=MAX_NOTES)
+    ] = ()
+    report_bytes: Annotated[int, Meta(ge=0, le=MAX_REPORT_BYTES)] = 0
+
+    @property
+    def is_over(self) -> bool:
+        """True if the state will not change any more."""
+        return self.state not in ("waiting", "running")
+
+
+class JobStatus(JobValue, frozen=True, kw_only=True):
+    """A job in the whole cluster. A `partial` job has a result that lacks the events of some nodes or files.
+
+    `result` is None while the job runs, and if no event was read. `over_limit` holds the ids of the rules that
+    pass the job's `max_alerts_per_day`.
+    """
+
+    job: JobHeader
+    state: Literal["running", "done", "partial", "stopped", "failed"]
+    events: int
+    total: int
+    nodes: dict[str, JobProgress]
+    result: JobResult | None = None
+    over_limit: tuple[int, ...] = ()
+
+
+class JobPiece(JobValue, frozen=True):
+    """A piece of an encoded request or order. The node keeps it until `StartJob` or `RunJob` names the `upload`."""
+
+    upload: JobId
+    offset: Amount
+    data: Annotated[bytes, Meta(max_length=PIECE_BYTES)]
+
+
+@row("job_request_piece", Via.SOCKET)
+class SendRequestPiece(Question[Acknowledged], frozen=True):
+    """Store a piece of a `JobRequest`."""
+
+    piece: JobPiece
+
+
+@row("job_start", Via.SOCKET)
+class StartJob(SignedQuestion[JobHeader], frozen=True):
+    """Start the uploaded `JobRequest` on all nodes."""
+
+    upload: JobId
+
+
+@row("job_show", Via.SOCKET)
+class ShowJob(Question[JobStatus], frozen=True):
+    """Return the progress of all nodes, and at the end the result. `stop` ends the job early."""
+
+    job: JobId
+    stop: bool = False
+
+
+@row("job_list", Via.SOCKET)
+class ListJobs(Question[list[JobHeader]], frozen=True):
+    """Return the jobs that this node keeps, the newest first."""
+
+
+@row("job_order_piece", Via.CALL)
+class SendOrderPiece(Question[Acknowledged], frozen=True):
+    """Store a piece of a `JobOrder`."""
+
+    piece: JobPiece
+
+
+@row("job_run", Via.CALL)
+class RunJob(Question[Acknowledged], frozen=True):
+    """Run the uploaded `JobOrder` on this node."""
+
+    upload: JobId
+
+
+@row("job_progress", Via.CALL)
+class AskJobProgress(Question[JobProgress], frozen=True):
+    """Return this node's progress. `stop` ends its part early."""
+
+    job: JobId
+    stop: bool = False
+
+
+@row("job_report", Via.CALL)
+class ReadJobReport(ChunkQuestion[bytes], frozen=True):
+    """Return a part of this node's encoded report; PIECE_BYTES without a length."""
+
+    job: JobId
+    offset: Amount
+
+
+def pieces_of(value: JobRequest | JobOrder) -> list[JobPiece]:
+    """Return the pieces of a value; its digest names the upload. `Refused` if it is too large."""
+    data = encode(value)
+    if len(data) > MAX_ORDER_BYTES:
+        raise Refused(
+            f"The job has {len(data):,} bytes in its encoded form; the limit is {MAX_ORDER_BYTES:,}", 1000
+        )
+    upload = hashlib.sha256(data).hexdigest()[:16]
+    return [JobPiece(upload, at, data[at : at + PIECE_BYTES]) for at in range(0, len(data), PIECE_BYTES)]

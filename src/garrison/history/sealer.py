@@ -1,0 +1,50 @@
+"""The process that seals and merges: `python -m garrison.history.sealer LOGS NOW_MS SEAL_AFTER_S`.
+
+The node starts it at a low priority when work is due. It prints one line for each fault, and ends when the work is done.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Iterator
+from itertools import chain, zip_longest
+from pathlib import Path
+
+from garrison.core.errors import StoreError
+from garrison.history.seal_store import merge, seal
+from garrison.history.upkeep_store import own_surveys
+
+MAX_ROUND_S = 60.0
+"""No further file is begun after this time. Half starts more processes for a backlog; twice lets old alerts delay the new
+ones, and the deletion, for longer."""
+
+
+def seal_due(logs: Path, now_ms: int, seal_after_s: int) -> Iterator[str]:
+    """Do the work that is due, and yield its faults. A fault in one file does not stop the others."""
+    deadline = time.monotonic() + MAX_ROUND_S
+    due = [
+        [(survey.folder, file) for file in survey.due(seal_after_s)] for survey in own_surveys(logs, now_ms)
+    ]
+    for folder, file in filter(None, chain.from_iterable(zip_longest(*reversed(due)))):
+        try:
+            for _ in seal(folder, file):
+                if time.monotonic() > deadline and not file.is_compressed:  # gzip cannot go on in the middle
+                    return
+        except (StoreError, MemoryError) as error:
+            yield str(error)
+        if time.monotonic() > deadline:
+            return
+    for survey in own_surveys(logs, now_ms):
+        for run in survey.merges():
+            try:
+                merge(survey.folder, run)
+            except (StoreError, MemoryError) as error:
+                yield str(error)
+            if time.monotonic() > deadline:
+                return
+
+
+if __name__ == "__main__":
+    for fault in seal_due(Path(sys.argv[1]), int(sys.argv[2]), int(sys.argv[3])):
+        print(fault)

@@ -1,0 +1,101 @@
+"""The process that turns JSON lines into CSV or Parquet: `python -m garrison.history.search.export_process FORMAT LOGS FOLDER`.
+
+It reads two frames, the name of a node and its lines, and answers with one frame of the file. After the end of the
+input it sends the rest of the file and an empty frame. Parquet has its index at the end, so its parts wait in FOLDER
+until then.
+"""
+
+from __future__ import annotations
+
+import codecs
+import csv
+import io
+import os
+import shutil
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+from garrison.core.spreadsheet import guard_cell
+from garrison.history.columns import CHOSEN, COPIED, parsed
+from garrison.history.database import PARQUET, HistoryEngine, file_list
+from garrison.history.search.messages import LENGTH_BYTES, MAX_ANSWER_BYTES, framed
+from garrison.history.text import from_engine_text
+
+NICE = 10
+MAX_FREE_SHARE = 0.25
+"""The share of the free disk space for the parts; the whole file needs as much again. Half refuses smaller exports; twice
+may leave no room for alerts."""
+_CSV_COLUMNS = ("node", *COPIED, *CHOSEN, "related.hash", "event.original")
+
+
+def _read() -> bytes:
+    return sys.stdin.buffer.read(int.from_bytes(sys.stdin.buffer.read(LENGTH_BYTES)))
+
+
+def _loaded(engine: HistoryEngine) -> Iterator[str]:
+    """Give each block of the input to the engine, and yield the name of its node."""
+    while node := _read():
+        engine.clear()
+        engine.add(_read())
+        yield node.decode()
+
+
+def _cell(value: object) -> object:
+    """Return a value for CSV. A spreadsheet must not run the text of a log as a formula."""
+    text = ",".join(map(str, value)) if isinstance(value, list) else value
+    return guard_cell(text) if isinstance(text, str) else text
+
+
+def _as_csv(engine: HistoryEngine, select: str) -> Iterator[bytes]:
+    """Yield the rows of each block. The byte order mark tells spreadsheets that the file is UTF-8."""
+    head = codecs.BOM_UTF8 + ",".join(("timestamp", *_CSV_COLUMNS)).encode() + b"\r\n"
+    columns = ", ".join(f'"{name}"' for name in _CSV_COLUMNS)
+    time = """strftime(make_timestamp(epoch_us("@timestamp")), '%Y-%m-%dT%H:%M:%S.%gZ')"""
+    sql = f"SELECT {time}, {columns} FROM ({select})"
+    for node in _loaded(engine):
+        text = io.StringIO()
+        csv.writer(text).writerows(map(_cell, row) for row in engine.duck.execute(sql, [node]).fetchall())
+        yield head + from_engine_text(text.getvalue()).decode("utf-8", "replace").encode()
+        head = b""
+    if head:
+        yield head
+
+
+def _as_parquet(engine: HistoryEngine, select: str, folder: Path) -> Iterator[bytes]:
+    files: list[Path] = []
+    room = shutil.disk_usage(folder).free * MAX_FREE_SHARE
+
+    def write(sql: str, value: object) -> Path:
+        files.append(folder.resolve() / f"{len(files)}.part")
+        target = str(files[-1]).replace("'", "''")
+        engine.duck.execute(
+            f"COPY ({sql}) TO '{target}' (FORMAT parquet, COMPRESSION zstd, ROW_GROUP_SIZE 16384)", [value]
+        )
+        return files[-1]
+
+    for node in _loaded(engine):
+        room -= write(select, node).stat().st_size
+        if room < 0:
+            sys.exit("An export as Parquet is too large for the free disk space: choose CSV or JSON lines.")
+        yield b""
+    whole = write(f"FROM {PARQUET}", file_list(files)) if files else write(select, "")
+    with whole.open("rb") as file:
+        while piece := file.read(MAX_ANSWER_BYTES):
+            yield piece
+
+
+def main(form: str, logs: str, folder: str) -> None:
+    """Convert standard input to standard output."""
+    os.nice(NICE)
+    engine = HistoryEngine(Path(logs))
+    lines = parsed("alerts", engine.lines_path)  # exported events have the form of alerts
+    select = f"""SELECT ? AS node, *, record ->> '$.full_log' AS "event.original" FROM ({lines})"""
+    for piece in _as_csv(engine, select) if form == "csv" else _as_parquet(engine, select, Path(folder)):
+        sys.stdout.buffer.write(framed(piece))
+        sys.stdout.buffer.flush()
+    sys.stdout.buffer.write(framed(b""))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,158 @@
+"""Copies the whole store from one trusted node to another, in pieces."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+import threading
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Annotated, BinaryIO
+
+from msgspec import Meta, Struct
+
+from garrison.coordination.dispatcher import ask_over, handler
+from garrison.coordination.link import ClusterLink
+from garrison.coordination.transfer import MAX_ENGINE_AWAY_S, Chunk, Transfer
+from garrison.core.clock import Clock
+from garrison.core.errors import FabricError, Refused, StoreError
+from garrison.core.rpc import ChunkQuestion, Count, Name, Via, row
+from garrison.core.tasks import start
+from garrison.hosts.reader import report_damage
+from garrison.hosts.store.upkeep_store import copy_store
+
+PIECE_BYTES = 512 << 10
+"""The longest piece, and each piece for a node of 0.3.0."""
+HELD_S = 2.0
+"""A request waits this long for the snapshot. Halved: more calls. Doubled: the call may time out."""
+IDLE_S = 30.0
+"""A snapshot that was read to its end is deleted after this time without a request. An unfinished one stays for
+MAX_ENGINE_AWAY_S, so that its reader can resume."""
+MAX_MAKING_S = 3600.0
+"""Time for the other node to make its snapshot. After it, the status names the failed copy."""
+MAX_OFFERED = 4
+"""Nodes that copy this node's store at the same time, each from a snapshot of its own. A further one tries again."""
+MAX_SNAPSHOT_BYTES = 1 << 50
+
+
+class SnapshotPiece(Struct, frozen=True):
+    """Bytes of a snapshot, and its whole size; both are empty while it is being made."""
+
+    size: Count = 0
+    data: Annotated[bytes, Meta(max_length=PIECE_BYTES)] = b""
+
+
+@row("hosts_snapshot", Via.CALL, 20.0)
+class ReadHostSnapshot(ChunkQuestion[SnapshotPiece], frozen=True):
+    """Read a piece of the snapshot for `node`. The first request makes it."""
+
+    node: Name
+    offset: Annotated[int, Meta(ge=0, le=MAX_SNAPSHOT_BYTES)]
+
+
+@dataclass(slots=True)
+class _OfferedSnapshot:
+    file: asyncio.Task[BinaryIO]
+    used_at: float = 0.0
+    is_read: bool = False
+
+
+class HostSnapshots:
+    """Both sides of a copy."""
+
+    def __init__(self, link: ClusterLink, path: Path, clock: Clock) -> None:
+        self._link = link
+        self._path = path
+        self._clock = clock
+        self._offered: dict[str, _OfferedSnapshot] = {}
+        self._making = threading.Lock()
+
+    async def fetch(self, node: str) -> Path:
+        """Return a file with the store of `node`. Raises `FabricError`, `Refused` or `OSError`."""
+        path = self._path.with_name("incoming.db")
+        path.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
+        try:
+            with path.open("wb") as file:
+                await self._receive(node, file)
+        except BaseException:
+            path.unlink(missing_ok=True)
+            raise
+        return path
+
+    async def _receive(self, node: str, file: BinaryIO) -> None:
+        size, until = 0, self._clock.monotonic() + MAX_MAKING_S
+
+        async def move(offset: int, length: int, timeout_s: float) -> Chunk:
+            nonlocal size
+            question = ReadHostSnapshot(self._link.node_name, offset, length=length)
+            piece = await ask_over(self._link, node, question, timeout_s + HELD_S)
+            while not (size or piece.size) and self._clock.monotonic() < until:
+                piece = await ask_over(self._link, node, question, timeout_s + HELD_S)
+            if not size:
+                size = piece.size
+                self._require_room(3 * size)  # the file, the write-ahead log, and the store
+            if piece.size != size or not size:
+                raise FabricError("the pieces of its snapshot do not fit together")
+            return Chunk(piece.data, size)
+
+        transfer = Transfer(
+            name=f"the host states of {node}", peer=node, move=move, max_bytes=MAX_SNAPSHOT_BYTES
+        )
+        await self._link.transfers.run(transfer, lambda data: asyncio.to_thread(file.write, data))
+
+    def _require_room(self, size_bytes: int) -> None:
+        if shutil.disk_usage(self._path.parent).free < size_bytes:
+            raise OSError(f"{self._link.node_name} needs {size_bytes >> 20} MB of free disk")
+
+    @handler
+    async def _read(self, asked: ReadHostSnapshot) -> SnapshotPiece:
+        self.expire()
+        if not asked.offset and asked.node in self._offered and self._offered[asked.node].is_read:
+            self._drop(asked.node)
+        if not asked.offset and asked.node not in self._offered and len(self._offered) < MAX_OFFERED:
+            making = start(asyncio.to_thread(self._make), name="hosts.snapshot")
+            self._offered[asked.node] = _OfferedSnapshot(making)
+        if (offered := self._offered.get(asked.node)) is None:
+            raise Refused("it has no snapshot for this node now")
+        offered.used_at = self._clock.monotonic()
+        if not (await asyncio.wait([offered.file], timeout=HELD_S))[0]:
+            return SnapshotPiece()
+        try:
+            file = offered.file.result().fileno()
+            piece = SnapshotPiece(
+                os.fstat(file).st_size, os.pread(file, asked.length or PIECE_BYTES, asked.offset)
+            )
+        except (OSError, StoreError) as error:
+            self._drop(asked.node)
+            raise Refused(f"it cannot make a snapshot: {error}") from error
+        offered.is_read |= asked.offset + len(piece.data) >= piece.size
+        return piece
+
+    def _make(self) -> BinaryIO:
+        """Return a snapshot without a name, so that it disappears with this process."""
+        path = self._path.with_name("outgoing.db")
+        with self._making:
+            self._require_room(2 * self._path.stat().st_size)
+            try:
+                copy_store(self._path, path)
+            except StoreError:
+                report_damage(self._path)
+                raise
+            file = path.open("rb")
+            path.unlink()
+        return file
+
+    def expire(self, *, is_ending: bool = False) -> None:
+        """Delete the snapshots that nobody reads any more; all of them when the node is ending."""
+        for node, offered in list(self._offered.items()):
+            idle_s = self._clock.monotonic() - offered.used_at
+            if offered.file.done() and (
+                is_ending or idle_s >= (IDLE_S if offered.is_read else MAX_ENGINE_AWAY_S)
+            ):
+                self._drop(node)
+
+    def _drop(self, node: str) -> None:
+        offered = self._offered.pop(node, None)
+        if offered is not None and offered.file.exception() is None:
+            offered.file.result().close()

@@ -1,0 +1,130 @@
+"""Opens and copies the file of the host states, and deletes old history."""
+
+from __future__ import annotations
+
+import sqlite3
+from contextlib import closing, suppress
+from pathlib import Path
+
+from garrison.core.errors import StoreError
+from garrison.hosts.reader import connect_readonly
+from garrison.hosts.schema import REPAIRING, SCHEMA_VERSION, SYNCS_SCRIPT, schema_script
+from garrison.hosts.tables import FIM_TABLES, TABLES
+
+CACHE_KIB = 64 << 10
+"""Halved: first scans of many agents read more pages again. Doubled: more memory."""
+CHECKPOINT_PAGES = 16_000
+"""Halved: busy pages are copied twice as often. Doubled: the write-ahead log takes 130 MB."""
+
+PRUNE_STEPS = (*TABLES, "row_keys")
+"""Each step is a batch of its own, so that agents get their answers in between."""
+
+
+def open_store(path: Path) -> sqlite3.Connection:
+    """Return the writing connection; `StoreError` for the file of a newer release. A new file appears complete.
+
+    A commit does not wait for the disk, because the cluster's log has the last batches.
+    """
+    if not path.exists():
+        path.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
+        fresh = path.with_suffix(".new")
+        for each in (fresh, Path(f"{path}-wal"), Path(f"{path}-shm")):
+            each.unlink(missing_ok=True)
+        with closing(sqlite3.connect(fresh)) as db:
+            db.executescript(f"PRAGMA journal_mode = OFF; {schema_script()} PRAGMA journal_mode = WAL;")
+        fresh.rename(path)
+    db = sqlite3.connect(path, isolation_level=None, cached_statements=512)
+    try:
+        _check_version(db, path)
+        db.executescript(
+            f"PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA cache_size = -{CACHE_KIB};"
+            f"PRAGMA wal_autocheckpoint = {CHECKPOINT_PAGES}; PRAGMA journal_size_limit = {CHECKPOINT_PAGES * 8192};"
+            f"PRAGMA secure_delete = OFF; {SYNCS_SCRIPT}"
+        )
+    except (sqlite3.Error, StoreError):
+        db.close()
+        raise
+    return db
+
+
+def _check_version(db: sqlite3.Connection, path: Path) -> None:
+    (version,) = db.execute("PRAGMA user_version").fetchone()
+    if version != SCHEMA_VERSION:
+        raise StoreError(
+            str(path), f"it has format {version}, but this release reads format {SCHEMA_VERSION}"
+        )
+
+
+def copy_store(source: Path, target: Path) -> None:
+    """Write a checked copy of a store, which may be in use. `target` appears complete, or `StoreError` is raised."""
+    partial = target.with_name(target.name + ".part")
+    try:
+        partial.unlink(missing_ok=True)
+        partial.touch(0o600)
+        with closing(connect_readonly(source)) as db, closing(sqlite3.connect(partial)) as copy:
+            db.backup(copy)
+            copy.execute("PRAGMA journal_mode = DELETE")
+            _check_file(copy, source)
+        partial.replace(target)
+    except (sqlite3.Error, OSError) as error:
+        raise StoreError(str(source), f"it cannot be copied to {target}: {error}") from error
+    finally:
+        with suppress(OSError):
+            partial.unlink()
+
+
+def replace_store(db: sqlite3.Connection, source: Path) -> None:
+    """Replace all contents with those of `source` in one transaction, or raise `StoreError`. Deletes `source`."""
+    try:
+        with closing(connect_readonly(source)) as other:
+            _check_file(other, source)
+            other.backup(db)
+    except sqlite3.Error as error:
+        raise StoreError(str(source), f"it cannot replace the store: {error}") from error
+    finally:
+        source.unlink(missing_ok=True)
+    db.executescript(f"{SYNCS_SCRIPT} PRAGMA wal_checkpoint(TRUNCATE);")
+
+
+def find_damage(path: Path) -> str:
+    """Read the whole store from the disk, and return its first fault; empty for a sound one."""
+    with closing(connect_readonly(path)) as db:
+        verdict = str(db.execute("PRAGMA integrity_check(1)").fetchone()[0])
+    return "" if verdict == "ok" else " ".join(verdict.split())
+
+
+def move_aside(path: Path) -> Path:
+    """Return the new name of a damaged store. Readers refuse to answer until the node has rebuilt it."""
+    path.with_name(REPAIRING).touch()
+    return path.replace(path.with_suffix(".damaged"))
+
+
+def _check_file(db: sqlite3.Connection, path: Path) -> None:
+    _check_version(db, path)
+    if (verdict := db.execute("PRAGMA quick_check(1)").fetchone()[0]) != "ok":
+        raise StoreError(str(path), f"it is damaged: {verdict}")
+
+
+def prune(db: sqlite3.Connection, step: str, kept_since: int) -> None:
+    """Delete the rows of a table that ended before `kept_since`, and the contents or keys that no row uses."""
+    db.execute("UPDATE progress SET kept_since = max(kept_since, ?)", (kept_since,))
+    if step in TABLES:
+        hosts = f"SELECT agent FROM host_tables WHERE name = '{step}'"
+        db.execute(f"DELETE FROM {step}_past WHERE agent IN ({hosts}) AND until <= ?", (kept_since,))
+        db.execute(
+            f"DELETE FROM {step}_content WHERE held = 0"
+            f" AND NOT EXISTS (SELECT 1 FROM {step}_past WHERE content = {step}_content.content)"
+        )
+        return
+    used = " UNION ALL ".join(
+        f"SELECT first_key FROM {name}_content"
+        if table in FIM_TABLES
+        else f"SELECT key FROM {name}_now UNION ALL SELECT key FROM {name}_past"
+        for name, table in TABLES.items()
+    )
+    db.execute("DELETE FROM syncs WHERE ended <= ?", (kept_since,))
+    db.execute(f"DELETE FROM row_keys WHERE id NOT IN ({used})")
+    db.execute(
+        "DELETE FROM host_tables WHERE erased BETWEEN 1 AND ? AND agent NOT IN (SELECT agent FROM budgets)",
+        (kept_since,),
+    )

@@ -1,0 +1,34 @@
+"""Asks which node answers at an agents' port, for example through a balancer; see `wire.node_probe`."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+
+from garrison.core.connect import open_stream
+from garrison.core.errors import PeerError
+from garrison.wire import node_probe
+from garrison.wire.agent_frame import FrameReader, encode_frame
+
+MAX_READ_BYTES = 4096
+
+
+async def probe_node(address: str, port: int, cluster_key: str, within_s: float = 5.0) -> str | None:
+    """Return the name of the node that one new TCP connection to this port reaches.
+
+    None when a manager answers without its name: it has another key, an issued identity or an earlier release.
+    `OSError` without a connection, `TimeoutError` without an answer in time, and `PeerError` when the peer closes the
+    connection or speaks another protocol.
+    """
+    probe = node_probe.encode_probe(cluster_key, os.urandom(node_probe.NONCE_BYTES))
+    async with asyncio.timeout(within_s):
+        reader, writer = await open_stream(address, port)
+        try:
+            writer.write(encode_frame(probe))
+            frames = FrameReader()
+            while data := await reader.read(MAX_READ_BYTES):
+                if envelopes := frames.feed(data):
+                    return node_probe.decode_answer(envelopes[0], probe, cluster_key)
+        finally:
+            writer.close()
+    raise PeerError("the connection was closed without an answer")

@@ -1,0 +1,187 @@
+"""Turns the decrypted messages of one agent into effects. Pure.
+
+Events are collected until `take_events`, so that one read of the connection gives one `Deliver`.
+Source: spec/agent-channel.md 4.1, 4.2, 5.3; vectors manager-control.json.
+"""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import dataclass
+
+from garrison.core.errors import PeerError
+from garrison.core.log import printable
+from garrison.ingest.ports import AgentEvent, AgentTraffic
+from garrison.ingest.protocol.effects import (
+    AdmitAgent,
+    AgentEnded,
+    Answered,
+    ChannelLogLine,
+    Deliver,
+    Effect,
+    InvalidEvent,
+    KeepaliveReceived,
+    RefusedVersion,
+    SendMessage,
+)
+from garrison.registry.model import Agent
+from garrison.wire import control, receipts
+from garrison.wire.enroll_line import HIGHER_VERSION
+from garrison.wire.event_line import split_event
+from garrison.wire.keepalive import Keepalive
+from garrison.wire.names import compare_versions
+from garrison.wire.receipts import Agreement
+
+NO_VERSION = "Couldn't retrieve version"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Rules:
+    """The settings of a session. `our_version` is the newest protocol level, such as `v4.14.7`."""
+
+    our_version: str
+    allow_higher_versions: bool = True
+    verify_counters: bool = False
+    """Refuse each message whose counters are not higher than the last ones."""
+    asks_on_old_counters: bool = False
+    """An agent that connects with counters that were used before must answer a question first."""
+    is_udp: bool = False
+    offers_receipts: bool = False
+
+
+def read_event(agent: Agent, number: bytes, message: bytes, at: float) -> AgentEvent | None:
+    """The event of a message whose `number`, if any, is removed; None for other messages."""
+    try:
+        queue, location, text = split_event(message)
+    except PeerError:
+        return None
+    if location.startswith(b"keepalive"):
+        return None
+    return AgentEvent(
+        agent, queue, location, text, at, number and receipts.event_id(agent.id, number, message)
+    )
+
+
+def _is_event(message: bytes) -> bool:
+    try:
+        split_event(message)
+    except PeerError:
+        return False
+    return True
+
+
+class MessageReader:
+    """Reads the messages of one session."""
+
+    __slots__ = (
+        "_early_keepalive",
+        "_event_count",
+        "_events",
+        "_keepalive",
+        "_keepalive_count",
+        "_keepalive_hash",
+        "_request_count",
+        "_rules",
+        "_shutdown_count",
+        "_since",
+        "_startup_count",
+        "bundle_part",
+        "has_heartbeats",
+        "has_receipts",
+        "last_number",
+    )
+
+    def __init__(self, rules: Rules) -> None:
+        self._rules = rules
+        self._since = self._event_count = self._keepalive_count = 0
+        self._request_count = self._shutdown_count = self._startup_count = 0
+        self._events: list[AgentEvent] = []
+        self._keepalive: Keepalive | None = None
+        self._keepalive_hash = 0
+        self._early_keepalive: Keepalive | None = None
+        """A keepalive that came without a hello. It is reported once the agent is admitted."""
+        self.bundle_part: tuple[str, int] | None = None
+        """See `control.Startup`. `BundleTransfers` clears it."""
+        self.has_receipts = self.has_heartbeats = False
+        self.last_number = b""
+        """The number for the next receipt. `EventReceipts` clears it."""
+
+    def read(self, agent: Agent, message: bytes, at: float, *, is_greeted: bool) -> list[Effect]:
+        """The effects of a message; empty for an event, which `take_events` returns."""
+        if message.startswith(control.PREFIX):
+            self._since = self._since or int(at)
+            return self.take_events() + self._read_control(agent, message, is_greeted=is_greeted)
+        number = b""
+        if self.has_receipts:
+            number, message = receipts.split_number(message)
+            self.last_number = number or self.last_number
+        if event := read_event(agent, number, message, at):
+            self._events.append(event)
+        elif not _is_event(message):
+            return [
+                InvalidEvent(
+                    logging.WARNING,
+                    f"Invalid event from agent '{agent.name}' ({agent.id}): {printable(message, 60)}",
+                )
+            ]
+        return []
+
+    def take_events(self) -> list[Effect]:
+        """The collected events as one `Deliver`; empty without events."""
+        if not self._events:
+            return []
+        events, self._events = self._events, []
+        self._event_count += len(events)
+        return [Deliver(tuple(events))]
+
+    def traffic(self) -> AgentTraffic:
+        """The numbers of messages that were read."""
+        controls = self._keepalive_count, self._request_count, self._shutdown_count, self._startup_count
+        return AgentTraffic(self._since, self._event_count, *controls)
+
+    def greeting(self, agent: Agent) -> Effect:
+        """The answer to an admitted agent, or its early keepalive, which is answered too."""
+        keepalive, self._early_keepalive = self._early_keepalive, None
+        if keepalive is not None:
+            return KeepaliveReceived(agent, keepalive)
+        if self.has_heartbeats:
+            return SendMessage((Agreement.BOTH if self.has_receipts else Agreement.HEARTBEATS).value)
+        return SendMessage((Agreement.RECEIPTS if self.has_receipts else Agreement.NONE).value)
+
+    def _read_control(self, agent: Agent, message: bytes, *, is_greeted: bool) -> list[Effect]:
+        if is_greeted and self._keepalive is not None and hash(message) == self._keepalive_hash:
+            self._keepalive_count += 1
+            return [KeepaliveReceived(agent, self._keepalive)]  # agents repeat the same keepalive for days
+        match control.decode_from_agent(message):
+            case control.Startup() as startup:
+                self._startup_count += 1
+                return self._read_startup(agent, startup)
+            case Keepalive() as keepalive if is_greeted:
+                self._keepalive_count += 1
+                self._keepalive, self._keepalive_hash = keepalive, hash(message)
+                return [KeepaliveReceived(agent, keepalive)]
+            case Keepalive() as keepalive:
+                self._keepalive_count += 1
+                self._early_keepalive = keepalive
+                return [AdmitAgent(agent, None, is_hello=False)]
+            case control.Shutdown():
+                self._shutdown_count += 1
+                return [AgentEnded(agent)]
+            case control.AgentAnswer(counter=counter, body=body):
+                self._request_count += 1
+                return [Answered(agent, counter, body)]
+            case control.UnknownControl(text=text):
+                shown = printable(text, 60)
+                line = f"Invalid message from agent: '{agent.name}' ({agent.id}): {shown}"
+                return [ChannelLogLine(logging.WARNING, line)]
+
+    def _read_startup(self, agent: Agent, startup: control.Startup) -> list[Effect]:
+        if startup.problem == "no version":
+            return [RefusedVersion(agent, 2), SendMessage(control.encode_err(NO_VERSION))]
+        is_higher = startup.version and compare_versions(startup.version, self._rules.our_version) > 0
+        if is_higher and not self._rules.allow_higher_versions:
+            return [RefusedVersion(agent, 1), SendMessage(control.encode_err(HIGHER_VERSION))]
+        self.bundle_part = startup.bundle_part
+        self.has_receipts = startup.wants_receipts and self._rules.offers_receipts
+        self.has_heartbeats = startup.wants_heartbeats and (self.has_receipts or self._rules.is_udp)
+        return [AdmitAgent(agent, startup.version[:32] if startup.version else None)]

@@ -1,0 +1,106 @@
+"""Reports the status of connected agents to the node, and pushes shared files to agents that have old ones.
+
+Source: spec/agent-channel.md 4, 6.5.
+"""
+
+from __future__ import annotations
+
+from garrison.core.errors import GarrisonError
+from garrison.core.log import ProgramAdapter
+from garrison.core.tasks import TaskSet
+from garrison.ingest.bundle_transfers import BundleTransfers
+from garrison.ingest.connection_table import ConnectionTable
+from garrison.ingest.ports import AgentServerDependencies
+from garrison.ingest.protocol.effects import KeepaliveReceived
+from garrison.ingest.tcp_peer import Peer
+from garrison.wire import control
+
+log = ProgramAdapter(__name__, "wazuh-remoted")
+
+
+class StatusReporter:
+    """Startups, keepalives and ends of agents. While `is_batching`, keepalives are answered and reported by `flush`."""
+
+    def __init__(
+        self,
+        deps: AgentServerDependencies,
+        connections: ConnectionTable[Peer],
+        task_set: TaskSet,
+    ) -> None:
+        self._deps = deps
+        self._connections = connections
+        self._task_set = task_set
+        self.pushes = BundleTransfers(deps.clock)
+        self._server_id = deps.entropy.bytes(4).hex()
+        self._assigning: set[str] = set()
+        self._unanswered: list[Peer] = []
+        """Peers whose keepalives have no answer yet."""
+        self._unchanged: list[tuple[str, str]] = []
+        """Agents that repeated their last keepalive, each with its session."""
+        self.is_batching = False
+
+    def session_name(self, peer: Peer) -> str:
+        """The name of this connection in the agent's status. It is unique, also after a restart of this node."""
+        if not peer.name:
+            peer.name = f"{peer.source}.{self._server_id}.{peer.number}"
+        return peer.name
+
+    def keepalive(self, peer: Peer, effect: KeepaliveReceived) -> None:
+        """Answers and reports a keepalive, and pushes the shared files when the agent has old ones."""
+        agent = self._deps.keys.agent(effect.agent.id) or effect.agent
+        if self.is_batching:
+            self._unanswered.append(peer)
+        else:
+            peer.send(control.ACK)
+        if self._connections.holder(agent.id) is not peer:
+            return
+        groups = agent.groups
+        if not groups:
+            groups = ("default",)
+            if agent.id not in self._assigning:
+                self._assigning.add(agent.id)
+                self._task_set.start(self._assign_default_group(agent.id), name="assign")
+        bundle = self._deps.bundles.bundle(groups)
+        synced = bundle is None or effect.keepalive.merged_sum == bundle.md5
+        if synced and peer.session.reported is effect.keepalive:
+            self._unchanged.append((agent.id, self.session_name(peer)))
+            if not self.is_batching:
+                self._report_unchanged()
+            return
+        if synced:
+            self.pushes.arrived(agent.id)
+        peer.session.reported = effect.keepalive if synced else None
+        self._deps.statuses.record_keepalive(
+            agent.id, self.session_name(peer), effect.keepalive, synced=synced
+        )
+        if bundle is not None and not synced and peer.transfer is None:
+            peer.transfer = bundle
+            self._task_set.start(self.pushes.push(peer, agent.id, bundle), name="push")
+
+    def flush(self) -> None:
+        """Answers and reports the keepalives of a batch."""
+        unanswered, self._unanswered = self._unanswered, []
+        for peer in unanswered:
+            peer.send(control.ACK)
+        self._report_unchanged()
+
+    def _report_unchanged(self) -> None:
+        """Reports only the ids of agents that repeat their keepalive, and the whole keepalive where the node asks."""
+        if not self._unchanged:
+            return
+        unchanged, self._unchanged = self._unchanged, []
+        statuses = self._deps.statuses
+        for identity in statuses.record_seen(unchanged):
+            peer = self._connections.holder(identity)
+            if peer is not None and peer.session.reported is not None:
+                statuses.record_keepalive(
+                    identity, self.session_name(peer), peer.session.reported, synced=True
+                )
+
+    async def _assign_default_group(self, identity: str) -> None:
+        try:
+            await self._deps.cluster.assign_default_group(identity)
+        except GarrisonError as error:
+            log.debug("The group of agent %s was not assigned: %s", identity, error)
+        finally:
+            self._assigning.discard(identity)

@@ -1,0 +1,334 @@
+"""The UDP socket of port 1514, and the sessions of its agents.
+
+The datagrams of one agent share a session whatever their source port, because a balancer may pass them from several
+ports. Only a hello from a new port begins a new session. Answers go to the port of the last valid datagram, and leave
+from the local address that it was sent to. Each datagram that is dropped is counted.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import socket
+import struct
+from collections import OrderedDict, deque
+from typing import Any, NamedTuple
+
+from garrison.core.errors import PeerError
+from garrison.ingest.protocol.effects import Deliver
+from garrison.ingest.protocol.foreign_protocols import hint
+from garrison.ingest.protocol.session import ChannelSession
+from garrison.ingest.tcp_peer import PeerHost, dropped_datagrams, sealed
+from garrison.wire import agent_message
+from garrison.wire.address import normalize_source
+from garrison.wire.agent_message import ById, OpenFailure
+from garrison.wire.proxy_header import HeaderReader, has_header
+
+MAX_UNIDENTIFIED_UDP = 1024
+"""UDP agents that are being looked up or admitted. Beyond it, the datagrams of the oldest are dropped and counted."""
+
+MAX_PORTS = 64
+"""Source ports that are remembered for one agent. A datagram from another port is decrypted twice."""
+
+MAX_PROXIED = 65_536
+"""Sessions of balancers whose PROXY header is remembered. The agent of an older one has its balancer's address."""
+
+MAX_READ_AT_ONCE = 32
+"""Datagrams in one turn of the event loop."""
+
+MAX_UNSENT = 8192
+"""Datagrams that wait for room in the socket. Further messages to agents are dropped and counted."""
+
+MAX_LAST_DATAGRAMS = 20_000
+"""Datagrams that are read before the socket closes: a full receive buffer. Later ones are lost."""
+
+UDP_IDLE_S = 900.0
+"""A UDP agent that is silent for this time is forgotten. It is the reference's time until `disconnected`."""
+
+IP_PKTINFO = 8
+"""A Linux socket option that Python names since 3.12."""
+
+_Ancillary = list[tuple[int, int, bytes]]
+_AgentKey = tuple[str, str]
+"""The address that sent the datagram, and the agent's id or, without an id, its own address."""
+
+
+class Route(NamedTuple):
+    """The way back to a sender: its socket address, and the local address that it used, as `sendmsg` takes them."""
+
+    address: tuple[Any, ...]
+    local: _Ancillary
+
+
+def _answer_source(received: _Ancillary) -> _Ancillary:
+    """The ancillary data that makes a datagram's destination the source of its answer. Routing chooses the interface."""
+    for level, kind, data in received:
+        if (level, kind) == (socket.IPPROTO_IP, IP_PKTINFO):
+            return [(level, kind, struct.pack("=i4s4x", 0, data[4:8]))]
+        if (level, kind) == (socket.IPPROTO_IPV6, socket.IPV6_PKTINFO):
+            return [(level, kind, struct.pack("=16si", data[:16], 0))]
+    return []
+
+
+class UdpPeer:
+    """The datagrams of one agent. Reading cannot be paused, so events without room are dropped and counted."""
+
+    __slots__ = (
+        "_host",
+        "_table",
+        "is_udp",
+        "key",
+        "name",
+        "number",
+        "ports",
+        "route",
+        "session",
+        "source",
+        "transfer",
+    )
+
+    def __init__(self, host: PeerHost, table: UdpPeers, key: _AgentKey, source: str, route: Route) -> None:
+        self._host = host
+        self._table = table
+        self.key = key
+        self.source = source
+        self.route = route
+        self.ports: list[int] = [route.address[1]]
+        self.number = host.next_number()
+        self.name = ""
+        self.is_udp = True
+        self.transfer: object | None = None
+        self.session = ChannelSession(host.udp_rules, source, self.number)
+
+    @property
+    def last_valid_at(self) -> float:
+        return self.session.last_valid_at
+
+    def answer_by(self, route: Route) -> None:
+        """Sends all further messages this way."""
+        self.route = route
+        if route.address[1] not in self.ports:
+            self.ports = [*self.ports[1 - MAX_PORTS :], route.address[1]]
+
+    def has_room(self) -> bool:
+        return self._table.has_room()
+
+    def pace(self, *, is_on: bool) -> None: ...
+
+    def congestion(self) -> None: ...
+
+    def send(self, message: bytes) -> bool:
+        if self.session.closed:
+            return False
+        envelope = sealed(self._host, self, message)
+        return envelope is not None and self._table.send(envelope, self.route)
+
+    def send_clear(self, data: bytes) -> None:
+        self._table.send(data, self.route)
+
+    def is_acknowledged(self) -> bool:
+        return True
+
+    def close(self) -> None:
+        host, session = self._host, self.session
+        while session.has_backlog and not (session.closed or session.is_waiting):
+            host.perform(self, session.go_on(host.now(), host.at()))
+        host.dropped["refused_datagrams"] += session.abandon()
+        self._table.forget(self)
+
+    def half_close(self) -> None: ...
+
+    def pause(self) -> None: ...
+
+    def resume(self) -> None: ...
+
+
+class UdpPeers:
+    """All UDP agents. An agent is kept only once a datagram was decrypted, because source addresses can be forged.
+
+    While it is looked up and admitted, it is in a small table of unidentified peers.
+    """
+
+    def __init__(self, host: PeerHost, opened: socket.socket) -> None:
+        self._host = host
+        self._socket = opened
+        self._loop = asyncio.get_running_loop()
+        self._dropped = 0
+        self._peers: OrderedDict[_AgentKey, UdpPeer] = OrderedDict()
+        self._unidentified: OrderedDict[_AgentKey, UdpPeer] = OrderedDict()
+        self._proxied: OrderedDict[tuple[Any, ...], str] = OrderedDict()
+        """The agent's own address for each session of a balancer. nginx names it in the first datagram only."""
+        self._unsent: deque[tuple[bytes, Route]] = deque()
+        if opened.family == socket.AF_INET6:
+            opened.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
+        else:
+            opened.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
+        self._loop.add_reader(opened.fileno(), self._read, MAX_READ_AT_ONCE)
+
+    def __len__(self) -> int:
+        return len(self._peers) + len(self._unidentified)
+
+    def _read(self, max_count: int) -> None:
+        for _ in range(max_count):
+            try:
+                data, ancillary, _, address = self._socket.recvmsg(1 << 16, socket.CMSG_SPACE(20))
+            except OSError:  # none is left, or the socket was closed meanwhile
+                return
+            self.receive(data, Route(address, _answer_source(ancillary)))
+
+    def receive(self, data: bytes, route: Route) -> None:
+        """Passes one datagram to the session of its agent."""
+        host = self._host
+        try:
+            source, data = self._strip_header(data, route.address)
+        except PeerError as error:
+            sender = normalize_source(route.address[0])
+            host.dropped["refused_datagrams"] += 1
+            host.log_line(sender, logging.WARNING, f"A datagram from {sender} is dropped. {error.reason}")
+            return
+        if not data:
+            return
+        if data.startswith(agent_message.PING):
+            self.send(agent_message.PONG, route)
+            return
+        peer = self._peer_for(data, source, route)
+        now, at, counters_before = host.now(), host.at(), peer.session.counters
+        effects = peer.session.take([data], now, at)
+        if peer.session.counters is not counters_before:  # decrypted, so forged datagrams divert no answer
+            peer.answer_by(route)
+        if effects and isinstance(effects[0], Deliver):
+            host.intake.keep_datagram(peer, data, at)
+        host.perform(peer, effects)
+        self._keep(peer, now)
+
+    def _strip_header(self, data: bytes, address: tuple[Any, ...]) -> tuple[str | None, bytes]:
+        """The agent's address if a trusted balancer has named it, and the data without a PROXY header."""
+        if not has_header(data):
+            if (source := self._proxied.get(address)) is not None:
+                self._proxied.move_to_end(address)
+            return source, data
+        sender = normalize_source(address[0])
+        if not self._host.trusts_proxy(sender):
+            raise PeerError(hint(data))
+        parts = HeaderReader().feed(data, sender)
+        if parts is None:
+            raise PeerError("incomplete PROXY protocol header")
+        self._proxied[address] = parts[0]
+        self._proxied.move_to_end(address)
+        if len(self._proxied) > MAX_PROXIED:
+            self._proxied.popitem(last=False)
+        return parts
+
+    def _peer_for(self, envelope: bytes, source: str | None, route: Route) -> UdpPeer:
+        sender, port = route.address[:2]
+        try:
+            kind = agent_message.classify(envelope)
+        except OpenFailure:
+            kind = None  # the session logs it
+        key = sender, f"!{kind.id}" if isinstance(kind, ById) else source or ""
+        peers = [peer for peer in (self._unidentified.get(key), self._peers.get(key)) if peer is not None]
+        for peer in peers:
+            if port in peer.ports:
+                return peer
+        if peers and not peers[0].session.is_hello(envelope):
+            return peers[0]
+        return UdpPeer(self._host, self, key, source or normalize_source(sender), route)
+
+    def _keep(self, peer: UdpPeer, now: float) -> None:
+        """Puts the peer into the table that fits its session, or forgets it."""
+        session, key = peer.session, peer.key
+        if session.is_bound and not session.closed:
+            if self._unidentified.get(key) is peer:
+                del self._unidentified[key]
+            self._peers[key] = peer
+            if peer.last_valid_at == now:
+                self._peers.move_to_end(key)
+        elif session.is_waiting and not session.closed:
+            if (former := self._unidentified.get(key, peer)) is not peer:
+                self._retire(former, now)
+            self._unidentified[key] = peer
+            if len(self._unidentified) > MAX_UNIDENTIFIED_UDP:
+                self._retire(next(iter(self._unidentified.values())), now)
+        else:
+            self.forget(peer)
+
+    def _retire(self, peer: UdpPeer, now: float) -> None:
+        """Takes a peer out of the table of unidentified ones. It is closed unless it was bound meanwhile."""
+        if peer.session.is_bound:
+            self._keep(peer, now)
+        else:
+            peer.close()
+            self._host.lost(peer)
+
+    def forget(self, peer: UdpPeer) -> None:
+        """Removes the peer. Its next datagram begins a new session."""
+        for table in (self._peers, self._unidentified):
+            if table.get(peer.key) is peer:
+                del table[peer.key]
+
+    def sweep(self, now: float) -> None:
+        """Forgets agents that were silent for `UDP_IDLE_S`, and reports datagrams that the kernel dropped."""
+        self._count_kernel_drops()
+        for peer in [peer for peer in self._unidentified.values() if not peer.session.is_waiting]:
+            self._keep(peer, now)
+        while self._peers:
+            peer = next(iter(self._peers.values()))
+            if now - peer.last_valid_at < UDP_IDLE_S:
+                return
+            peer.close()
+            self._host.lost(peer)
+
+    def _count_kernel_drops(self) -> None:
+        if (lost := dropped_datagrams(self._socket) - self._dropped) > 0:
+            self._dropped += lost
+            self._host.dropped["agent_datagrams"] += lost
+            text = f"{lost} datagrams of agents were lost, because they came faster than they were read. Use TCP."
+            self._host.log_line("UDP", logging.WARNING, text)
+
+    def has_room(self) -> bool:
+        """True while no datagram waits for the socket."""
+        return not self._unsent
+
+    def send(self, data: bytes, route: Route) -> bool:
+        """Sends a datagram. False when the socket is closed, or too many datagrams wait."""
+        if self._socket.fileno() < 0:
+            return False
+        if len(self._unsent) >= MAX_UNSENT:
+            self._host.dropped["messages_to_agents"] += 1
+            return False
+        self._unsent.append((data, route))
+        if len(self._unsent) == 1 and not self._write():
+            self._loop.add_writer(self._socket.fileno(), self._write_rest)
+        return True
+
+    def _write(self) -> bool:
+        """Writes waiting datagrams. True when none is left."""
+        while self._unsent:
+            data, route = self._unsent[0]
+            try:
+                self._socket.sendmsg([data], route.local, 0, route.address)
+            except BlockingIOError:
+                return False
+            except OSError as error:  # for example, a floating address has moved to another host
+                self._host.dropped["messages_to_agents"] += 1
+                text = f"A datagram to {route.address[0]} was not sent: {error.strerror}."
+                self._host.log_line(route.address[0], logging.WARNING, text)
+            self._unsent.popleft()
+        return True
+
+    def _write_rest(self) -> None:
+        if self._write():
+            self._loop.remove_writer(self._socket.fileno())
+
+    def close(self) -> None:
+        """Stops listening, after reading the datagrams that wait in the kernel."""
+        with contextlib.suppress(OSError):
+            self._write()
+            # A connected socket refuses all other senders, so that agents notice the end with their next datagram.
+            self._socket.connect(self._socket.getsockname())
+        self._read(MAX_LAST_DATAGRAMS)
+        self._count_kernel_drops()
+        self._loop.remove_reader(self._socket.fileno())
+        self._loop.remove_writer(self._socket.fileno())
+        self._socket.close()

@@ -1,0 +1,314 @@
+"""The event journal: the data that a process has read, until its events are written. It survives a killed process.
+
+    FOLDER/SERIAL-WRITER       | format | released | replayed | replaying | record | record ...
+    record                     | length | CRC-32 | JournalRecord in msgpack
+
+Numbers are u32, little-endian. Records before the offset `released` are done. The next two count the events behind it
+during a replay. Agents' messages are stored as they came, encrypted, because they wait 25 ms for their decryption.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import os
+import stat
+import struct
+import zlib
+from collections import deque
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+
+from garrison.config.home import Home
+from garrison.config.memory_names_store import SHARED_MEMORY, memory_paths
+from garrison.config.model import JournalMode
+from garrison.core.clock import Clock
+from garrison.core.files import sync_folder
+from garrison.core.tasks import first_of, start
+
+JOURNAL_FORMAT = 1
+
+SEGMENT_BYTES = 256 << 10
+"""Half creates files twice as often; twice keeps more finished records, and makes a fatal event harder to find."""
+
+MAX_UNRELEASED_BYTES = 8 << 20
+"""Data of one writer whose events are not written yet. The node then reads no more until half of it is written."""
+
+MAX_DATAGRAM_BYTES = 24 << 20
+"""The same for agents over UDP, which cannot be slowed down: their events are then dropped and counted. All writers
+together fit into the 64 MiB of shared memory that a container has."""
+
+RETRY_S = 10.0
+"""Pause after a failed write, before the journal tries that folder again."""
+
+CHECK_EVERY_S = 1.0
+"""Time between checks that the open file still exists. Half takes more system calls; twice leaves more events without
+the journal."""
+
+SYNC_EVERY_S = 0.025
+"""Half syncs the disk twice as often; twice loses more events in a power failure."""
+
+_HEADER, _RECORD = struct.Struct("<IIII"), struct.Struct("<II")
+
+log = logging.getLogger(__name__)
+
+
+class JournalRecord(NamedTuple):
+    """One read: envelopes with the agent's id as `source`, or lines with their location."""
+
+    is_sealed: bool
+    source: str
+    at: float
+    messages: list[bytes]
+
+
+_encode = msgspec.msgpack.Encoder().encode
+_decode = msgspec.msgpack.Decoder(JournalRecord).decode
+
+
+def journal_folder(home: Home, mode: int) -> Path:
+    """The folder of all journals of a node; on the disk where the system has no shared memory."""
+    if mode > JournalMode.MEMORY or not os.access(SHARED_MEMORY, os.W_OK):
+        return home.event_journal
+    return memory_paths(home, SHARED_MEMORY).journal
+
+
+def check_owner(folder: Path) -> None:
+    """Raise `OSError` unless the folder is ours, because every user can create names in shared memory."""
+    found = folder.lstat()
+    if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid():
+        raise PermissionError(f"{folder} is no folder of this user")
+
+
+@dataclass(slots=True)
+class _WrittenSegment:
+    path: Path
+    begin: int
+    """The journal's position at the first record."""
+
+
+class EventJournal:
+    """The journal of one writer. The writer stops reading while `has_room` is false.
+
+    When shared memory fails, the journal goes on in `queue/`. When no folder works, it has no room. `problem` says both.
+    """
+
+    def __init__(self, home: Home, mode: int, writer: str, clock: Clock) -> None:
+        self._home, self._mode = home, mode
+        self._folders = list(dict.fromkeys([journal_folder(home, mode), home.event_journal]))
+        self._folder = self._folders[0]
+        self._is_off, self._syncs = mode == JournalMode.OFF, mode == JournalMode.SYNCED
+        self._writer = writer
+        self._clock = clock
+        self._serial = int(clock.now().timestamp() * 1e6)
+        self._segments: deque[_WrittenSegment] = deque()
+        self._descriptor = -1
+        self._full_at = self._released = 0
+        self._checked_at = float("-inf")
+        self._retry_at: dict[Path, float] = {}
+        """The folders that failed, each with the monotonic time of its next try."""
+        self._syncing: asyncio.Task[None] | None = None
+        self._has_released = asyncio.Event()
+        self._held: EventJournal | None = None
+        self.position = 0
+        """The bytes of all records so far."""
+        self.problem = ""
+
+    def held(self) -> EventJournal:
+        """The journal for data that waits for its sender's budget. Here it would keep all later records from release."""
+        if self._held is None:
+            self._held = EventJournal(self._home, self._mode, f"held-{self._writer}", self._clock)
+        return self._held
+
+    def append(self, source: str, at: float, messages: Sequence[bytes], *, is_sealed: bool) -> bool:
+        """Store one read, also without room; see `JournalRecord`. `at` is in seconds since 1970. True on success."""
+        if self._is_off:
+            return False
+        body = _encode((is_sealed, source, at, messages))
+        record = _RECORD.pack(len(body), zlib.crc32(body)) + body
+        while True:
+            try:
+                if abs(at - self._checked_at) >= CHECK_EVERY_S:
+                    self._checked_at = at
+                    self._forget_deleted()
+                if self.position >= self._full_at and not self._begin_segment():
+                    return False
+                if os.write(self._descriptor, record) < len(record):
+                    raise OSError("No space left on device")
+                break
+            except OSError as error:
+                self._fail(error)  # the next turn takes another folder, or finds none
+        if self._syncs and self._syncing is None:
+            self._syncing = start(self._sync(self.position), name="journal")
+        self.position += len(record)
+        return True
+
+    @property
+    def unreleased_bytes(self) -> int:
+        """The bytes of the records whose events are not written yet."""
+        return self.position - self._released
+
+    def has_room(self) -> bool:
+        """True while the writer may read more."""
+        return self.position - self._released < MAX_UNRELEASED_BYTES and (
+            not self._retry_at or self._is_writable()
+        )
+
+    async def room(self) -> None:
+        """Return when the journal works and is at most half full, so that readers do not start and stop all the time."""
+        while self.unreleased_bytes > MAX_UNRELEASED_BYTES // 2 or not self.has_room():
+            self._has_released.clear()
+            await first_of(self._has_released.wait(), self._clock.sleep(RETRY_S))
+
+    def _is_writable(self) -> bool:
+        try:
+            return self._descriptor >= 0 or self._begin_segment()
+        except OSError as error:
+            self._fail(error)
+            return self._is_writable()
+
+    def _forget_deleted(self) -> None:
+        if self._descriptor >= 0 and not os.fstat(self._descriptor).st_nlink:
+            text = "Another program deleted the event journal in %s. Check RemoveIPC in logind.conf."
+            log.warning(text, self._folder)
+            self._close()
+            self._segments.clear()
+
+    def _begin_segment(self) -> bool:
+        """Open a new file in the first folder that may work; False when there is none."""
+        now = self._clock.monotonic()
+        folder = next((folder for folder in self._folders if now >= self._retry_at.get(folder, now)), None)
+        if folder is None:
+            return False
+        self._close()
+        self._folder = folder
+        self._delete_released()
+        self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        check_owner(self._folder)
+        self._serial += 1
+        path = self._folder / f"{self._serial:020}-{self._writer}"
+        self._descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+        self._segments.append(_WrittenSegment(path, self.position))
+        os.write(self._descriptor, _HEADER.pack(JOURNAL_FORMAT, 0, 0, 0))
+        if folder != self._folders[0]:
+            self._retry_at.pop(folder, None)
+        self._full_at = self.position + SEGMENT_BYTES
+        if self.problem and folder == self._folders[0]:
+            log.info("The event journal is written again.")
+            self.problem = ""
+            self._retry_at.clear()
+        return True
+
+    def release(self, position: int) -> None:
+        """Forget the records before `position`, because their events are written."""
+        if position <= self._released:
+            return
+        self._released = position
+        self._has_released.set()
+        try:
+            self._delete_released()
+            if not self._segments:
+                return
+            header = _HEADER.pack(JOURNAL_FORMAT, position - self._segments[0].begin, 0, 0)
+            if len(self._segments) == 1 and self._descriptor >= 0:
+                os.pwrite(self._descriptor, header, 0)
+            else:
+                _write_header(self._segments[0].path, header)
+        except OSError as error:
+            self._fail(error)
+
+    def _delete_released(self) -> None:
+        segments = self._segments
+        while len(segments) > (self._descriptor >= 0):  # the open one stays
+            if self._released < (segments[1].begin if len(segments) > 1 else self.position):
+                return
+            segments.popleft().path.unlink(missing_ok=True)
+
+    async def _sync(self, synced: int) -> None:
+        try:
+            while synced < self.position:
+                await self._clock.sleep(SYNC_EVERY_S)
+                older = [each.path for each in self._segments if each.begin < synced]
+                new = [each.path for each in self._segments if each.begin >= synced]
+                synced = self.position
+                await asyncio.to_thread(_sync_files, older[-1:] + new, self._folder if new else None)
+        except OSError as error:
+            self._fail(error)
+        finally:
+            self._syncing = None
+
+    def _fail(self, error: OSError) -> None:
+        self._close()
+        self._retry_at[self._folder] = self._clock.monotonic() + RETRY_S
+        if self._folder == self._folders[-1]:
+            state = "its event journal is not written, so it reads no events"
+        else:
+            state = "its event journal is on the disk, because shared memory fails"
+        if not self.problem.startswith(state):
+            log.error("The event journal cannot be written in %s: %s", self._folder, error.strerror or error)
+        self.problem = f"{state}: {self._folder}: {error.strerror or error}"
+
+    def _close(self) -> None:
+        descriptor, self._descriptor, self._full_at = self._descriptor, -1, 0
+        if descriptor >= 0:
+            os.close(descriptor)
+
+    def close(self) -> None:
+        """Close the journal. Records that are not released stay for the next start."""
+        if self._held is not None:
+            self._held.close()
+        if self._syncing is not None:
+            self._syncing.cancel()
+        try:
+            self._close()
+            self._delete_released()
+        except OSError as error:
+            self._fail(error)
+
+
+class LeftSegment:
+    """A file of a process that has ended. All methods raise `OSError`.
+
+    The events from `replayed` to `replaying` were in the analysis when an earlier replay ended.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        content = path.read_bytes().ljust(_HEADER.size, b"\0")
+        version, self._released, self.replayed, self.replaying = _HEADER.unpack_from(content)
+        if version > JOURNAL_FORMAT:
+            raise OSError(f"it has the format {version} of a newer release")
+        self.records: list[JournalRecord] = []
+        place = _HEADER.size + self._released
+        with contextlib.suppress(struct.error, ValueError):
+            while place < len(content):
+                length, checksum = _RECORD.unpack_from(content, place)
+                body = content[place + _RECORD.size : place + _RECORD.size + length]
+                if zlib.crc32(body) != checksum:
+                    break
+                self.records.append(_decode(body))
+                place += _RECORD.size + length
+        self.damaged_bytes: int = max(0, len(content) - place)
+
+    def note(self, replayed: int, replaying: int) -> None:
+        """Store the progress of the replay."""
+        self.replayed, self.replaying = replayed, replaying
+        _write_header(self.path, _HEADER.pack(JOURNAL_FORMAT, self._released, replayed, replaying))
+
+
+def _write_header(path: Path, header: bytes) -> None:
+    with os.fdopen(os.open(path, os.O_WRONLY | os.O_NOFOLLOW), "wb", buffering=0) as file:
+        file.write(header)
+
+
+def _sync_files(paths: Sequence[Path], folder: Path | None) -> None:
+    for path in paths:
+        with contextlib.suppress(FileNotFoundError), path.open("rb") as file:  # missing: released meanwhile
+            os.fdatasync(file.fileno())
+    if folder is not None:
+        sync_folder(folder)

@@ -1,0 +1,287 @@
+"""Runs one node: starts and stops its parts in order, and handles signals."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import logging
+import os
+import signal
+import sys
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Protocol
+
+from garrison.cluster.joining.origin_store import finish_leaving
+from garrison.config.home import Home
+from garrison.config.memory_names_store import renew_memory_names
+from garrison.config.reader import load_manager
+from garrison.core.clock import Clock
+from garrison.core.entropy import Entropy
+from garrison.core.errors import GarrisonError
+from garrison.core.garbage import collect_rarely
+from garrison.core.systemd import UnitState, reporting
+from garrison.core.tasks import Stop, TaskSet, every, first_of, pause
+from garrison.node.assemble import Node
+from garrison.node.formats_store import claim_formats
+from garrison.node.group_faults import CHECK_EVERY_S
+
+log = logging.getLogger(__name__)
+
+READY_WITHIN_S = 45.0
+"""Time to load the data of the cluster. Halved, a slow start opens the ports before all agents are known; doubled,
+agents wait for longer when data is missing."""
+
+ALONE_AFTER_S = 5.0
+"""A node that knows agents waits this long for a master. Halved, an ordinary election may end the wait; doubled, agents
+are kept out for longer when most members are down."""
+SAMPLE_EVERY_S = 2.0
+"""Halved, the status costs twice as much; doubled, rates and counts are older."""
+
+ENDED_WITHIN_S = 30.0
+"""Time for the ports to end, and then for the parts behind them. Halved, events that are still read may be lost;
+doubled, a part that hangs delays a restart for longer."""
+
+REPLAY_WITHIN_S = 10.0
+"""The ports wait this long for the replay of the event journal. Halved, new events may overtake old ones; doubled, a
+node with a failing disk opens its API later."""
+
+RESTART = 75
+"""Exit status of a node that must be started again."""
+
+Duty = Callable[[Stop], Awaitable[object]]
+
+
+class NodePart(Protocol):
+    """A part of the node that runs until `stop` is set."""
+
+    async def run(self, stop: Stop) -> None: ...
+
+
+async def serve(home: Home, clock: Clock, entropy: Entropy) -> int:
+    """Run the node until it is stopped. Return the exit status: 0, RESTART, or 1 after a fault."""
+    try:
+        claim_formats(home)
+        finish_leaving(home)  # before the configuration, which includes the pushed one
+        loaded = load_manager(home)
+        renew_memory_names(home, entropy)
+        node = Node(home, loaded, clock, entropy)
+    except GarrisonError as error:
+        return _failed(error)
+    for warning in loaded.warnings:
+        log.warning("%s", warning)
+    log.info(
+        "Started (pid: %d). Node '%s' of cluster '%s'.", os.getpid(), node.node_name, node.config.cluster.name
+    )
+    log.info(
+        "%s belongs to this node alone and is not copied to others: a change needs a reload or restart of this node",
+        home.conf,
+    )
+    log.info("%s", node.plan.words)
+    if node.plan.warning:
+        log.warning("%s", node.plan.warning)
+    _listen_to_signals(node.stop)
+    began = clock.monotonic()
+    try:
+        async with reporting(clock, lambda: unit_state(node, clock.monotonic() - began)):
+            await _run_parts(node, clock)
+    except GarrisonError as error:
+        return _failed(error)
+    node.analysis.end()
+    node.event_counts.end()
+    node.event_journals.end(has_all_events=node.acceptor_pool is None or node.acceptor_pool.is_handed_on())
+    log.info("Ended.")
+    return RESTART if node.restart_requested else 0
+
+
+def unit_state(node: Node, uptime_s: float) -> UnitState:
+    """A new member counts as started while it waits for the others, because operators start one after the other."""
+    if node.stop.is_set():
+        return UnitState(False, "Writing the remaining alerts")
+    if fault := node.status.start_fault():
+        return UnitState(False, f"Not started: {fault}")
+    master, members = node.lease.holder(), node.membership.current()
+    reason = node.status.refusal() or node.joining.problem
+    if not master and len(members) > 1:
+        is_started = node.is_ready or (not node.registry.has_view and uptime_s > ALONE_AFTER_S)
+        return UnitState(
+            is_started, f"No master: {reason or 'waiting for a majority of ' + ', '.join(members)}"
+        )
+    if reason:
+        return UnitState(node.is_ready, f"Needs attention: {reason}")
+    if not node.is_ready:
+        return UnitState(False, "Loading the data of the cluster")
+    return UnitState(True, f"Running; the master is {master or 'away'}")
+
+
+def _failed(error: GarrisonError) -> int:
+    for line in str(error).splitlines():
+        log.critical("%s", line)
+        print(line, file=sys.stderr)
+    return 1
+
+
+def _listen_to_signals(stop: Stop) -> None:
+    loop = asyncio.get_running_loop()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(number, stop.set)
+
+
+class _Level:
+    """Parts that start and end together. `failed` collects the errors that end the node."""
+
+    def __init__(self, name: str, node: Node, failed: list[GarrisonError]) -> None:
+        self.task_set = TaskSet(name)
+        self.stop = Stop()
+        self._node = node
+        self._failed = failed
+
+    def keep(self, duty: Duty, name: str) -> asyncio.Task[object]:
+        """Run the duty until the level ends; restart it after any error."""
+        return self.task_set.start(self._node.duties.keep(duty, self.stop, name), name=name)
+
+    def vital(self, part: NodePart, name: str) -> asyncio.Task[object]:
+        """Run a part without which the node is useless: a `GarrisonError` of this part ends the node."""
+
+        async def run(stop: Stop) -> None:
+            try:
+                await part.run(stop)
+            except GarrisonError as error:
+                self._failed.append(error)
+                self._node.stop.set()
+
+        return self.keep(run, name)
+
+
+async def _run_parts(node: Node, clock: Clock) -> None:
+    """Start the parts from the engine to the ports, wait for the end, and stop them in the opposite order."""
+    collect_rarely()
+    failed: list[GarrisonError] = []
+    engine, data, services = (_Level(name, node, failed) for name in ("engine", "data", "services"))
+    if node.engine is not None:
+        engine.vital(node.engine, "engine")
+    engine.vital(node.joining, "link")
+    await node.outputs.use(node.config.outputs)  # before the first alert, so that a new output misses none
+    stores = _start_stores(node, data, clock)
+    ports = [services.vital(node.control, "control")]
+    await _until_known(node, clock)
+    await node.joining.step()  # a renamed node that is drained keeps its port closed
+    await node.backup.take_waiting(node.stop)
+    if not node.stop.is_set():
+        stores.append(data.keep(node.hosts.run, "host states"))
+        ports += await _start_services(node, services, clock)
+        await _until_open(node, clock)
+    await node.stop.wait()
+    await node.shared.finish()
+    node.analysis.outputs.accept_remaining()
+    for level, tasks in ((services, ports), (data, stores)):
+        level.stop.set()
+        await asyncio.wait(tasks, timeout=ENDED_WITHIN_S)
+    await services.task_set.end()
+    await data.task_set.end()
+    engine.stop.set()
+    for _ in range(200):
+        if not len(engine.task_set):
+            break
+        await asyncio.sleep(0.05)
+    await engine.task_set.end()
+    if failed:
+        raise failed[0]
+
+
+def _start_stores(node: Node, level: _Level, clock: Clock) -> list[asyncio.Task[object]]:
+    """Start the parts that follow the cluster's data; return the tasks that must end in order."""
+    tasks = [
+        level.vital(node.presence, "presence"),
+        level.vital(node.analysis.outputs, "outputs"),
+        level.keep(node.outputs.run, "destinations"),
+        level.keep(node.status_table.run, "status"),
+        level.keep(node.coordinator.run, "conflicts"),
+        level.keep(node.registry.run, "registry"),
+        level.keep(node.lease.run, "lease"),
+        level.keep(node.shared.run, "shared files"),
+        level.keep(node.drains.run, "drains"),
+        level.keep(node.known_nodes.run, "known nodes"),
+        level.keep(node.pushed.run, "pushed configuration"),
+        level.keep(node.membership.run, "members"),
+        level.keep(partial(node.analysis.ruleset_reloader.keep, clock), "memory"),
+        level.keep(node.restricted_nodes.run, "identities"),
+        level.keep(node.joining.settle, "joining"),
+    ]
+    if node.gateway is not None:
+        tasks.append(level.keep(node.gateway.run, "gateway"))
+    level.keep(node.own_entry.run, "own entry")
+    return tasks
+
+
+async def _start_services(node: Node, level: _Level, clock: Clock) -> list[asyncio.Task[object]]:
+    """Start the periodic duties and open the ports; return the tasks of the ports."""
+    ports = [level.vital(node.responding, "responses"), level.keep(node.event_journals.run, "event journal")]
+    await first_of(node.event_journals.replayed.wait(), clock.sleep(REPLAY_WITHIN_S), node.stop.wait())
+    await node.load.check()
+    await node.status.sample()
+    duties: dict[str, Duty] = {
+        "rates": partial(every, clock, SAMPLE_EVERY_S, node.status.sample, name="rates"),
+        "groups": partial(every, clock, CHECK_EVERY_S, node.group_faults.check, name="groups"),
+        "ruleset": node.analysis.ruleset_reloader.follow,
+        "watch": node.watch.run,
+        "old agents": node.old_agents.run,
+        "refused configuration": node.pushed.retry,
+        "load": node.load.run,
+        "jobs": node.jobs.run,
+        "vulnerabilities": node.vulnerabilities.run,
+        "drain": node.draining.run,
+        "balance": node.balancer.run,
+        "leading members": node.membership.lead,
+        "leading known nodes": node.known_nodes.lead,
+        "alerts": node.alert_stream.run,
+        "history": node.history.run,
+        "history copies": node.history_copies.run,
+        "search": node.alert_search.run,
+    }
+    if node.config.feeds.url:
+        duties["feed fetch"] = node.vulnerabilities.fetch
+    if node.logtest is not None:
+        duties["log test"] = partial(node.logtest.run, sweep_every_s=node.config.rule_test.session_timeout_s)
+    if node.admission is not None:
+        duties["admission"] = node.admission.run
+    for name, duty in duties.items():
+        level.keep(duty, name)
+    servers: dict[str, NodePart | None] = {
+        "agents": node.agents,
+        **{f"syslog {place}": syslog for place, syslog in enumerate(node.syslog)},
+        "enrollment": node.enrollment,
+        "api": node.api,
+    }
+    return ports + [level.vital(server, name) for name, server in servers.items() if server is not None]
+
+
+async def _until_known(node: Node, clock: Clock) -> None:
+    """Wait until the data of the cluster is loaded. Without a master, go on with the local copy."""
+    began = clock.monotonic()
+    deadline = began + READY_WITHIN_S
+    while not node.stop.is_set() and clock.monotonic() < deadline:
+        caught_up = (node.presence.entered, node.registry.caught_up, node.shared.settled, node.drains.settled)
+        has_master = bool(node.link.is_connected() and node.lease.holder())
+        if all(each.is_set() for each in caught_up) and has_master:
+            return
+        if starts_alone(node.registry.has_view, has_master, clock.monotonic() - began):
+            log.warning("The cluster has no master: this node starts with the agents that it knew before")
+            return
+        await pause(clock, 0.05, node.stop)
+
+
+def starts_alone(has_view: bool, has_master: bool, waited_s: float) -> bool:
+    """Return True when a node that knows agents has waited long enough for a master."""
+    return has_view and not has_master and waited_s > ALONE_AFTER_S
+
+
+async def _until_open(node: Node, clock: Clock) -> None:
+    """Wait for the ports, and until a new engine has this node's data. The node is ready then."""
+    deadline = clock.monotonic() + READY_WITHIN_S
+    while not node.stop.is_set():
+        if node.status.is_open() and not (node.joining.is_founding() and clock.monotonic() < deadline):
+            node.is_ready = True
+            gc.freeze()
+            return
+        await pause(clock, 0.02, node.stop)

@@ -1,0 +1,48 @@
+"""The questions about outputs. Their status is part of each node's report. Pure."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import Struct
+
+from garrison.core.rpc import Acknowledged, Question, Via, row, text_limit
+
+TEST_TIMEOUT_S = 8.0
+"""Half fails the test of a slow destination; twice is longer than a caller of the API waits."""
+
+
+@row("test_output", Via.SOCKET)
+class SendTestAlert(Question[Acknowledged], frozen=True):
+    """Send a test alert through one output of `node`, or of the asked node. A refusal has the reason of the failure."""
+
+    output: Annotated[str, text_limit(128)]
+    node: Annotated[str, text_limit(128)] = ""
+
+
+@row("test_own_output", Via.CALL, 2 * TEST_TIMEOUT_S)
+class SendOwnTestAlert(Question[Acknowledged], frozen=True):
+    """`SendTestAlert` on its way to the node that has the output."""
+
+    output: Annotated[str, text_limit(128)]
+
+
+class QueuedLetters(Struct, frozen=True):
+    """The number of dead letters that get another try."""
+
+    letters: int
+
+
+@row("resend_dead_letters", Via.SOCKET)
+class ResendDeadLetters(Question[QueuedLetters], frozen=True):
+    """Send the dead letters of one output of `node`, or of the asked node, again."""
+
+    output: Annotated[str, text_limit(128)]
+    node: Annotated[str, text_limit(128)] = ""
+
+
+@row("resend_own_dead_letters", Via.CALL, 2 * TEST_TIMEOUT_S)
+class ResendOwnDeadLetters(Question[QueuedLetters], frozen=True):
+    """`ResendDeadLetters` on its way to the node that has the output."""
+
+    output: Annotated[str, text_limit(128)]

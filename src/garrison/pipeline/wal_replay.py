@@ -1,0 +1,260 @@
+"""The event journals of a node: it writes those of syslog and the API, and replays those of killed processes.
+
+An event may itself have ended the process. So a replay notes which events it passes to the analysis. If the process
+ends again, the next replay passes them in smaller steps. A single event that ends it goes to `logs/fatal-events.json`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from itertools import groupby
+from pathlib import Path
+from typing import Protocol
+
+from garrison.alerts.json_text import encode_json
+from garrison.config.home import Home
+from garrison.config.model import JournalMode
+from garrison.core.clock import Clock
+from garrison.core.log import printable
+from garrison.core.tasks import Stop, Wakeup, first_of
+from garrison.ingest.protocol.message_reader import read_event
+from garrison.ingest.wal import (
+    EventJournal,
+    JournalRecord,
+    LeftSegment,
+    check_owner,
+    journal_folder,
+)
+from garrison.pipeline.event_batch import Event, event_of
+from garrison.registry.model import Agent
+from garrison.wire import agent_message
+from garrison.wire.receipts import split_number
+
+STEPS = 32
+"""Parts into which a replay divides suspect events. Half needs more restarts to find a fatal one; twice makes each of
+them slower."""
+
+MAX_STEP_BYTES = 4 << 20
+"""Unpacked events in one step of a replay. One read of compressible lines would else block the node for seconds."""
+
+log = logging.getLogger(__name__)
+
+
+class JournaledAnalysis(Protocol):
+    """The analysis, in this process or in another; see `EventPipeline`."""
+
+    def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool: ...
+    def offer_own(self, events: Sequence[Event]) -> bool: ...
+    def after_written(self, callback: Callable[[], None]) -> None: ...
+    def has_room(self) -> bool: ...
+    async def room(self) -> None: ...
+
+
+class NodeJournals:
+    """All event journals of one node. `ban` gets the id of a fatal event, because its agent sends it again."""
+
+    def __init__(
+        self,
+        home: Home,
+        mode: int,
+        analysis: JournaledAnalysis,
+        agent_of: Callable[[str], Agent | None],
+        ban: Callable[[bytes], None],
+        clock: Clock,
+    ) -> None:
+        self._home = home
+        self._analysis = analysis
+        self._agent_of = agent_of
+        self._ban = ban
+        self._clock = clock
+        self._folders = {journal_folder(home, each) for each in JournalMode}  # the mode may have changed
+        self._syslog = EventJournal(home, mode, "syslog", clock)
+        self._api = EventJournal(home, mode, "api", clock)
+        self._fatal_texts: set[bytes] = set()
+        self._left: deque[Path] = deque()
+        self._wakeup = Wakeup()
+        self._fault = ""
+        self.agents = EventJournal(home, mode, "agents", clock)
+        self.skipped = 0
+        """Messages that a replay could not pass on: fatal ones, those without a key, and one for a damaged end."""
+        self.replayed = asyncio.Event()
+        """Set when the journals of the last run are replayed."""
+
+    def problem(self) -> str:
+        """The text for operators; empty while all is well. The agents' server reports its own journal."""
+        return self._syslog.problem or self._api.problem or self._fault
+
+    # -- the sink of syslog servers
+
+    def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
+        """As `EventPipeline.offer_lines`, after the lines are in the journal."""
+        self._syslog.append(sender, self._clock.now().timestamp(), lines, is_sealed=False)
+        has_room = self._analysis.offer_lines(sender, lines)
+        self._analysis.after_written(partial(self._syslog.release, self._syslog.position))
+        return has_room and self._syslog.has_room()
+
+    async def room(self) -> None:
+        """As `EventPipeline.room`, and for the journals of syslog and the API."""
+        for journal in (self._syslog, self._api):
+            if not journal.has_room():
+                await journal.room()
+        await self._analysis.room()
+
+    # -- the sink of the API
+
+    def offer_own(self, events: Sequence[Event]) -> bool:
+        """As `EventPipeline.offer_own`. The journal finds a fatal event, which its caller would send forever."""
+        events = [event for event in events if event[2] not in self._fatal_texts]
+        for (location, at), group in groupby(events, lambda event: (event[1], event[3])):
+            self._api.append(location.decode(), at, [event[2] for event in group], is_sealed=False)
+        has_room = self._analysis.offer_own(events)
+        self._analysis.after_written(partial(self._api.release, self._api.position))
+        return has_room
+
+    def has_room(self) -> bool:
+        """As `EventPipeline.has_room`."""
+        return self._analysis.has_room() and self._api.has_room()
+
+    def after_written(self, callback: Callable[[], None]) -> None:
+        """As `EventPipeline.after_written`."""
+        self._analysis.after_written(callback)
+
+    # -- replay
+
+    def recover(self, writer: str = "*") -> int:
+        """Return the number of messages that an ended writer left, and have `run` replay them."""
+        count = 0
+        for path in self._files(writer):
+            self._left.append(path)
+            with contextlib.suppress(OSError):  # the replay reports it
+                count += sum(len(record.messages) for record in LeftSegment(path).records)
+        self._wakeup.set()
+        return count
+
+    def _files(self, writer: str) -> list[Path]:
+        """The writer's files that do not wait for a replay, oldest first."""
+        found: set[Path] = set()
+        for folder in self._folders:
+            with contextlib.suppress(OSError):  # missing, or the writer reports it
+                check_owner(folder)
+                found.update(folder.glob(f"[0-9]*-{writer}"))
+        return sorted(found - set(self._left), key=lambda path: path.name)
+
+    async def run(self, stop: Stop) -> None:
+        """Replay the recovered journals until `stop`. The agents' keys must be loaded."""
+        while not stop.is_set():
+            if not self._left:
+                self.replayed.set()
+                await self._wakeup.wait(stop)
+                continue
+            path = self._left[0]
+            try:
+                if not await self._replay(LeftSegment(path), stop):
+                    return
+                path.unlink()
+            except OSError as error:
+                self._fault = f"the event journal {path} cannot be replayed: {error.strerror or error}"
+                log.error("%s", self._fault)
+            self._left.popleft()
+
+    async def _replay(self, segment: LeftSegment, stop: Stop) -> bool:
+        """True when all events of the segment are written; False after `stop`."""
+        queue = "1" if segment.path.name.endswith("-api") else "2"
+        events = [event for record in segment.records for event in self._events(record, queue)]
+        if segment.damaged_bytes:
+            self.skipped += 1
+            log.error("The last %d bytes of %s are damaged and skipped.", segment.damaged_bytes, segment.path)
+        done, suspect_end = segment.replayed, min(segment.replaying, len(events))
+        if suspect_end - done == 1:
+            self._set_aside(events[done])
+            done += 1
+        step = -((done - suspect_end) // STEPS)
+        if done < len(events):
+            log.info("Replaying %d events of the event journal.", len(events) - done)
+        while done < len(events):
+            end = min(done + step, suspect_end) if done < suspect_end else _step_end(events, done)
+            written = asyncio.Event()
+            segment.note(done, end)
+            self._analysis.offer_own(events[done:end])
+            self._analysis.after_written(written.set)
+            await first_of(written.wait(), stop.wait())
+            if not written.is_set():
+                segment.note(done, done)  # an orderly end makes no event suspect
+                return False
+            done = end
+        return True
+
+    def _events(self, record: JournalRecord, queue: str) -> Iterator[Event]:
+        if not record.is_sealed:
+            yield from ((queue, record.source.encode(), line, record.at, b"") for line in record.messages)
+            return
+        agent, unreadable = self._agent_of(record.source), 0
+        for message in _decrypted(agent, record.messages):
+            if agent is None or message is None:
+                unreadable += 1
+            elif event := read_event(agent, *split_number(message), record.at):
+                yield event_of(event)
+        if unreadable:
+            self.skipped += unreadable
+            text = "%d messages in the event journal are skipped, because no key of agent '%s' opens them."
+            log.warning(text, unreadable, printable(record.source))
+
+    def _set_aside(self, event: Event) -> None:
+        queue, location, message, at, identity = event
+        self.skipped += 1
+        self._ban(identity)
+        self._fatal_texts.add(message)
+        path = self._home.fatal_events
+        self._fault = f"an event from {printable(location, 200)} ended this node repeatedly and is skipped"
+        try:
+            path.touch(0o640)
+            with path.open("ab") as file:
+                row = {"at": int(at), "queue": queue, "location": location, "message": message}
+                file.write(encode_json(row) + b"\n")
+            self._fault += f": {path} has it; report this as a bug"
+        except OSError as error:
+            self._fault += f", and {path} cannot be written: {error.strerror}"
+        log.error("%s", self._fault)
+
+    def end(self, *, has_all_events: bool) -> None:
+        """Delete the finished journals at an orderly end. `has_all_events`: the acceptors have passed on everything."""
+
+        def delete() -> None:
+            with contextlib.suppress(OSError):  # a file that stays is replayed
+                for path in self._files("acceptor*"):
+                    path.unlink()
+
+        if has_all_events and self.replayed.is_set() and not self._fault:
+            self._analysis.after_written(delete)
+        self.agents.close()
+        self._syslog.close()
+        self._api.close()
+        for folder in self._folders:
+            with contextlib.suppress(OSError):  # missing, or not empty
+                folder.rmdir()
+
+
+def _step_end(events: Sequence[Event], first: int) -> int:
+    size_bytes = 0
+    for place in range(first, len(events)):
+        size_bytes += len(events[place][2])
+        if size_bytes >= MAX_STEP_BYTES:
+            return place + 1
+    return len(events)
+
+
+def _decrypted(agent: Agent | None, envelopes: Sequence[bytes]) -> Iterator[bytes | None]:
+    """The message of each envelope, or None."""
+    key = agent_message.derive(agent.entry) if agent is not None else None
+    for envelope in envelopes:
+        try:
+            found = agent_message.classify(envelope)
+            if not isinstance(found, agent_message.ClearPing):
+                yield agent_message.open_envelope(found.rest, key).message if key else None
+        except agent_message.OpenFailure:
+            yield None

@@ -1,0 +1,81 @@
+"""Hands new and solved findings to the rules. Only the master does this, so that each alert is raised once.
+
+The cursor is in a bucket, and it moves after the events. The successor of a master that dies may repeat one batch.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+
+from garrison.core.errors import PeerError
+from garrison.core.rpc import decode, encode
+from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
+from garrison.vulnerabilities.findings.messages import AlertCursor, EventRequest, FindingEvents
+from garrison.vulnerabilities.process_client import FindingClient
+from garrison.vulnerabilities.rpc import PublishedFeed
+
+BUCKET, KEY = "vulnerabilities", "alerts"
+LOCATION = b"vulnerability-detector"
+
+log = logging.getLogger(__name__)
+
+
+class FindingAlerts:
+    """The master's work on alerts."""
+
+    def __init__(self, deps: VulnerabilityDependencies, client: FindingClient) -> None:
+        self._deps = deps
+        self._client = client
+        self._seen: tuple[int, PublishedFeed] | None = None
+        self._unsaved: AlertCursor | None = None
+        self.omitted = 0
+        """Number of alerts that were not raised, because one change of a host had too many."""
+
+    async def step(self, feed: PublishedFeed) -> bool:
+        """Raise the next batch of alerts. Return whether more work is waiting."""
+        deps, state = self._deps, (self._deps.hosts_moment(), feed)
+        if not deps.is_master():
+            self._seen = self._unsaved = None
+        if not deps.is_master() or state == self._seen or not deps.analysis.has_room():
+            return False
+        cursor = await self._cursor()
+        found = await self._client.ask(EventRequest(self._client.context(feed), cursor), FindingEvents)
+        if not deps.is_master():
+            return False
+        for identity, text in found.events:
+            if agent := deps.registry.agent(identity):
+                deps.analysis.tell(agent, LOCATION, text.encode(), deps.clock.now().timestamp())
+                await asyncio.sleep(0)
+        for identity, count in found.omitted.items():
+            self.omitted += count
+            log.warning(
+                "%d findings of agent %s have changed without an alert, because there are too many.",
+                count,
+                identity,
+            )
+        is_moved = (
+            found.hosts or found.cursor.target != cursor.target or found.cursor.done.feed != cursor.done.feed
+        )
+        if is_moved:
+            self._unsaved = found.cursor
+            await self._save()
+        has_more = bool(is_moved and (cursor.target or found.cursor.target))
+        self._seen = None if has_more else state
+        return has_more
+
+    async def _save(self) -> None:
+        if self._unsaved:
+            await (await self._deps.link.bucket(BUCKET)).put(KEY, encode(self._unsaved))
+            self._unsaved = None
+
+    async def _cursor(self) -> AlertCursor:
+        await self._save()
+        entry = await (await self._deps.link.bucket(BUCKET)).get(KEY)
+        try:
+            return decode(entry.value, AlertCursor) if entry else AlertCursor()
+        except PeerError as error:
+            log.warning(
+                "Alerts about vulnerabilities start over, because their cursor is damaged: %s", error.reason
+            )
+            return AlertCursor()

@@ -1,0 +1,161 @@
+"""The findings process. It reads the feed, the decisions and the host states, and keeps its results only in memory."""
+
+from __future__ import annotations
+
+import sys
+import time
+from datetime import datetime
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from garrison.core.errors import GarrisonError, Refused
+from garrison.core.garbage import collect_rarely
+from garrison.core.request_process import serve_requests
+from garrison.core.rpc import TABLE, encode
+from garrison.hosts.reader import HostReader, read_hosts
+from garrison.hosts.schema import moment_of, store_path, time_of
+from garrison.vulnerabilities import rpc
+from garrison.vulnerabilities.feeds.file_store import FeedFile
+from garrison.vulnerabilities.feeds.model import FeedError
+from garrison.vulnerabilities.findings.changes import FindingComparison
+from garrison.vulnerabilities.findings.fleet import DecisionBook, FleetIndex
+from garrison.vulnerabilities.findings.host import HostDossier
+from garrison.vulnerabilities.findings.judged import FleetJudge, HostScan
+from garrison.vulnerabilities.findings.messages import (
+    AlertPosition,
+    EventRequest,
+    FeedCheckRequest,
+    FindingContext,
+    FindingEvents,
+    FindingReply,
+    FindingRequest,
+    ReportRequest,
+)
+from garrison.vulnerabilities.findings.trend import DAY, TrendCounter
+from garrison.vulnerabilities.findings.views import FleetViews
+from garrison.vulnerabilities.folder_store import VulnerabilityFolder
+
+TREND_WITHIN_S = 3.0
+"""Halved, the trend of a large fleet needs more requests until it is whole. Doubled, other questions wait longer."""
+
+_VIEWS = {
+    TABLE[rpc.ListCves].name: FleetViews.cves,
+    TABLE[rpc.ListFindings].name: FleetViews.findings,
+    TABLE[rpc.ListExposedHosts].name: FleetViews.hosts,
+    TABLE[rpc.ListPackageUpdates].name: FleetViews.updates,
+    TABLE[rpc.ShowExposure].name: FleetViews.summary,
+    TABLE[rpc.ListFindingRevisions].name: FleetViews.revisions,
+}
+
+
+class _FeedResults:
+    """The results of one feed: for now, and for the past moment that was last asked for."""
+
+    def __init__(self, feed: FeedFile) -> None:
+        self.judge = FleetJudge(feed)
+        self.trend = TrendCounter(range(0))
+        self._now, self._past = FleetIndex(None), FleetIndex(0)
+
+    def index(self, as_of: int | None) -> FleetIndex:
+        if as_of not in (None, self._past.as_of):
+            self._past = FleetIndex(as_of)
+        return self._now if as_of is None else self._past
+
+
+class FindingEngine:
+    """Answers the requests of the node with this home folder. All calls block."""
+
+    def __init__(self, root: Path) -> None:
+        self._folder = VulnerabilityFolder(root)
+        self._results: dict[str, _FeedResults] = {}
+
+    def reply(self, request: bytes) -> bytes:
+        """Return the encoded `FindingReply` to an encoded request."""
+        try:
+            answer = self.answer(msgspec.json.decode(request, type=FindingRequest))
+        except (GarrisonError, OSError, msgspec.DecodeError) as error:
+            return encode(FindingReply(error=str(error)))
+        return encode(FindingReply(msgspec.Raw(encode(answer))))
+
+    def answer(self, request: FindingRequest) -> object:
+        """Return the answer. Raises `Refused` and `StoreError`."""
+        if isinstance(request, FeedCheckRequest):
+            feed = FeedFile(self._folder.upload(request.upload), "The file", request.signer)
+            feed.check()
+            return rpc.PublishedFeed(feed.digest, feed.key, feed.summary, request.at)
+        with read_hosts(store_path(self._folder.root)) as hosts:
+            return (
+                self._events(request, hosts)
+                if isinstance(request, EventRequest)
+                else self._report(request, hosts)
+            )
+
+    def _of(self, name: str, present: str) -> _FeedResults:
+        """Return the results of a feed, or of the present one if this node lacks it. At most two stay in memory."""
+        if name not in self._results:
+            path = next((each for each in self._folder.copies() if each.name == name), None)
+            if path is None and name != present:
+                return self._of(present, present)
+            if path is None:
+                raise FeedError("This node's copy of the feed is gone. Ask again.")
+            try:
+                feed = FeedFile(path)
+            except FeedError:
+                if name == present:  # the node assembles it again from the shared parts
+                    path.unlink()
+                else:
+                    path.rename(path.with_suffix(".damaged"))
+                raise
+            kept = [present] if present in self._results else list(self._results)[-1:]
+            self._results = {each: self._results[each] for each in kept} | {name: _FeedResults(feed)}
+        return self._results[name]
+
+    def _book(self, context: FindingContext, as_of: datetime | None = None) -> DecisionBook:
+        made = (each for each in self._folder.decisions() if not (as_of and each.at and each.at > as_of))
+        return DecisionBook((each for each in made if each.holds_at(as_of or context.at)), context.groups)
+
+    def _report(self, request: ReportRequest, hosts: HostReader) -> object:
+        context, wanted = request.context, request.wanted
+        as_of = moment_of(wanted.as_of) if wanted.as_of else None
+        if as_of is not None and as_of < hosts.kept_since:
+            raise Refused(f"The history of the hosts begins at {time_of(hosts.kept_since):%Y-%m-%d %H:%M}.")
+        name = (
+            self._folder.known_at(wanted.as_of).name
+            if wanted.as_of and wanted.knowledge == "then"
+            else context.feed
+        )
+        results, book = self._of(name, context.feed), self._book(context, wanted.as_of)
+        scan = HostScan(results.judge, hosts)
+        if request.name == TABLE[rpc.ExplainCve].name:
+            if not wanted.agents:
+                raise Refused("An explanation needs an agent.")
+            return HostDossier(scan, book, wanted.agents[0], as_of).explain(wanted.cve)
+        index = results.index(as_of if request.name in _VIEWS else None)
+        index.update(scan, wanted.agents)
+        if view := _VIEWS.get(request.name):
+            return view(FleetViews(scan, index, book, wanted))
+        tomorrow, deadline = moment_of(context.at) // DAY + 1, time.monotonic() + TREND_WITHIN_S
+        if results.trend.days != (days := range(tomorrow - wanted.days, tomorrow)):
+            results.trend = TrendCounter(days)
+        return results.trend.count(scan, index, wanted.agents, lambda: time.monotonic() < deadline)
+
+    def _events(self, request: EventRequest, hosts: HostReader) -> FindingEvents:
+        cursor, present = request.cursor, request.context.feed
+        if hosts.moment < (cursor.target or cursor.done).moment:  # this node is behind the former master
+            return FindingEvents([], cursor)
+        target = cursor.target or AlertPosition(hosts.moment, present)
+        after = HostScan(self._of(target.feed, present).judge, hosts)
+        before = HostScan(self._of(cursor.done.feed, present).judge, hosts) if cursor.done.feed else None
+        found = FindingComparison(
+            before, after, self._book(request.context), replace(cursor, target=target)
+        ).step()
+        if found.cursor.done.feed != cursor.done.feed:
+            self._results.pop(cursor.done.feed, None)
+        return found
+
+
+if __name__ == "__main__":
+    collect_rarely()
+    serve_requests(FindingEngine(Path(sys.argv[1])).reply)

@@ -1,0 +1,182 @@
+"""The typed questions about feeds, findings and decisions. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Annotated, Literal
+
+from msgspec import Meta, Struct
+
+from garrison.core.rpc import (
+    A,
+    Acknowledged,
+    Count,
+    Name,
+    Question,
+    SignedQuestion,
+    Via,
+    row,
+    text_limit,
+)
+from garrison.vulnerabilities import reports
+from garrison.vulnerabilities.decisions import MAX_DECISIONS, FindingDecision
+from garrison.vulnerabilities.feeds.model import FeedSummary
+from garrison.vulnerabilities.reports import ReportPage
+
+MAX_FEED_BYTES = 256 << 20
+"""Halved, a feed of all distributions may not fit. Doubled, a backup with the feed cannot be restored."""
+PART_BYTES = 16 << 20
+PIECE_BYTES = 256 << 10
+"""A feed travels between nodes in parts that fit a shared file, and from a tool in pieces that fit a question."""
+MAX_ITEMS = 50_000
+"""Items of one answer. Halved, the export of a neglected host may be refused. Doubled, an answer takes 100 MB."""
+MAX_TREND_DAYS = 90
+"""Halved, a quarter does not fit. Doubled, the first request takes twice as long."""
+PUBLISH_WITHIN_S = 120.0
+"""Halved, a large feed fails on a slow network. Doubled, an import waits longer for a master that hangs."""
+
+HexDigest = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
+UploadName = Annotated[str, Meta(pattern=r"\A[0-9a-f]{16}\Z")]
+AwareTime = Annotated[datetime, Meta(tz=True)]
+
+
+class PublishedFeed(Struct, frozen=True):
+    """The cluster's feed. `digest` is the signed digest, and `parts` has the SHA-256 of each part."""
+
+    digest: HexDigest
+    signer: HexDigest
+    summary: FeedSummary
+    imported: AwareTime
+    parts: Annotated[tuple[HexDigest, ...], Meta(max_length=MAX_FEED_BYTES // PART_BYTES)] = ()
+
+
+class FeedImport(Struct, frozen=True):
+    """The outcome of an import. `is_new` is False if the cluster had this feed already."""
+
+    feed: PublishedFeed
+    is_new: bool
+
+
+@row("feed_piece", Via.SOCKET)
+class SendFeedPiece(Question[Acknowledged], frozen=True):
+    """Append to an upload."""
+
+    upload: UploadName
+    content: Annotated[bytes, Meta(max_length=PIECE_BYTES)]
+
+
+@row("feed_import", Via.SOCKET)
+class ImportFeed(SignedQuestion[FeedImport], frozen=True):
+    """Check an upload and give it to all nodes. `signer` is the key to trust from now on; empty keeps the present one."""
+
+    upload: UploadName
+    signer: Name = ""
+    allows_older: bool = False
+
+
+@row("feed_publish", Via.CALL, PUBLISH_WITHIN_S)
+class PublishFeed(SignedQuestion[FeedImport], frozen=True):
+    """Let the master publish a feed whose parts are in the engine."""
+
+    feed: PublishedFeed
+    signer: Name = ""
+    allows_older: bool = False
+
+
+@row("feed_status", Via.SOCKET)
+class ShowFeed(Question[reports.FeedStatus], frozen=True):
+    """Return the feed of this node."""
+
+
+@row("decisions", Via.SOCKET)
+class ListDecisions(Question[Sequence[FindingDecision]], frozen=True):
+    """Return all decisions, including expired ones."""
+
+
+class DecisionChange(Struct, frozen=True):
+    """The changed decisions, and the SHA-256 of the file after the change."""
+
+    added: Sequence[FindingDecision]
+    removed: Sequence[FindingDecision]
+    digest: str
+
+
+@row("decide", Via.SOCKET)
+class ChangeDecisions(SignedQuestion[DecisionChange], frozen=True):
+    """Add or replace decisions, or remove one by its id. The asked node has the change when it answers."""
+
+    add: Annotated[Sequence[FindingDecision], Meta(max_length=MAX_DECISIONS)] = ()
+    remove: Name = ""
+
+
+@row("decisions_publish", Via.CALL, PUBLISH_WITHIN_S)
+class PublishDecisions(Question[DecisionChange], frozen=True):
+    """Let the master make the change."""
+
+    change: ChangeDecisions
+
+
+class FindingFilter(Struct, frozen=True, kw_only=True):
+    """A choice of findings. `agents` None means all. `knowledge` chooses today's feed or the feed of `as_of`."""
+
+    agents: Sequence[Count] | None = None
+    as_of: AwareTime | None = None
+    knowledge: Literal["today", "then"] = "today"
+    state: Literal["open", "decided", "all"] = "open"
+    cve: Name = ""
+    package: Annotated[str, text_limit(255)] = ""
+    search: Annotated[str, text_limit(255)] = ""
+    severity: Sequence[str] = ()
+    exploited: bool = False
+    fixable: bool = False
+    sort: Literal["risk", "hosts"] = "risk"
+    offset: Count = 0
+    limit: Annotated[int, Meta(ge=1, le=MAX_ITEMS)] = MAX_ITEMS
+    days: Annotated[int, Meta(ge=1, le=MAX_TREND_DAYS)] = 30
+
+
+class FindingQuestion(Question[A], frozen=True):
+    """A question that the findings process answers."""
+
+    wanted: FindingFilter = FindingFilter()
+
+
+@row("vulnerability_cves", Via.SOCKET)
+class ListCves(FindingQuestion[ReportPage[reports.FleetCve]], frozen=True):
+    """Return the CVEs of the fleet."""
+
+
+@row("vulnerability_findings", Via.SOCKET)
+class ListFindings(FindingQuestion[ReportPage[reports.HostFinding]], frozen=True):
+    """Return findings, the worst first."""
+
+
+@row("vulnerability_hosts", Via.SOCKET)
+class ListExposedHosts(FindingQuestion[ReportPage[reports.HostExposure]], frozen=True):
+    """Return the hosts, the worst first."""
+
+
+@row("vulnerability_updates", Via.SOCKET)
+class ListPackageUpdates(FindingQuestion[ReportPage[reports.PackageUpdate]], frozen=True):
+    """Return the updates that close the most findings."""
+
+
+@row("vulnerability_summary", Via.SOCKET)
+class ShowExposure(FindingQuestion[reports.FleetExposure], frozen=True):
+    """Return the numbers of findings."""
+
+
+@row("vulnerability_trend", Via.SOCKET)
+class ShowFindingTrend(FindingQuestion[reports.FindingTrend], frozen=True):
+    """Return the numbers of findings by day."""
+
+
+@row("vulnerability_explain", Via.SOCKET)
+class ExplainCve(FindingQuestion[reports.CveExplanation], frozen=True):
+    """Return the verdict about the filter's one agent and its CVE."""
+
+
+@row("vulnerability_revisions", Via.SOCKET)
+class ListFindingRevisions(FindingQuestion[dict[str, str]], frozen=True):
+    """Return a digest for each agent with findings. It changes when the agent's open findings change."""

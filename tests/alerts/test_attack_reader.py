@@ -1,0 +1,40 @@
+"""The package's ATT&CK table."""
+
+from __future__ import annotations
+
+import logging
+
+import pytest
+
+from garrison.alerts.attack_reader import TABLE, attack_table, shown_mitre
+from garrison.analysis.event import MitreMark
+
+
+def test_the_table_is_whole_and_small() -> None:
+    table = attack_table()
+    assert len(table.tactics) == 15
+    assert len(table.techniques) > 800
+    assert all(found.tactics for found in table.techniques.values())
+    assert TABLE.stat().st_size < 64 * 1024
+
+
+def test_known_names() -> None:
+    assert shown_mitre(MitreMark(ids=(b"T1110.001", b"T1021.004"))) == {
+        "id": ["T1110.001", "T1021.004"],
+        "tactic": ["Credential Access", "Lateral Movement"],
+        "technique": ["Password Guessing", "SSH"],
+    }
+
+
+def test_an_unknown_id_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
+    shown_mitre.cache_clear()
+    with caplog.at_level(logging.WARNING):
+        for _ in range(3):
+            assert shown_mitre(MitreMark(ids=(b"T9\n\xff",))) == {
+                "id": ["T9\n\udcff"],
+                "tactic": [],
+                "technique": [],
+            }
+    assert [record.getMessage() for record in caplog.records] == [
+        "ATT&CK: a rule has the unknown id 'T9\\n\\udcff'"
+    ]

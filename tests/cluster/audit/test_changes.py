@@ -1,0 +1,157 @@
+"""Journal entries are typed, bounded, and written once for each successful change."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from garrison.cluster.audit.changes import (
+    BUCKET,
+    MAX_ABOUT,
+    MAX_KEPT,
+    JournalEntry,
+    decode_change,
+    encode_change,
+    key_of,
+    of_agents,
+    surplus,
+)
+from garrison.cluster.audit.commands import JournalCommands
+from garrison.cluster.audit.entries import entry_of
+from garrison.cluster.audit.store import Journal
+from garrison.cluster.rpc.groups import AddGroup
+from garrison.cluster.rpc.status import ListChanges
+from garrison.coordination.dispatcher import handler
+from garrison.core.errors import PeerError, Refused
+from garrison.core.rpc import Acknowledged, answer_type, read_question
+from tests.support.clock import FakeClock, SeededEntropy
+from tests.support.memory_fabric import Hub
+from tests.support.questions import dependencies, filled, kind_named
+
+CHANGE = JournalEntry(at=5.5, who="ann", node="m1", kind="group added", about="web")
+
+
+@pytest.mark.parametrize(
+    ("command", "given_", "answer", "expected"),
+    [
+        ("config_push", {"message": "why"}, {"changed": True, "version": 3}, ("configuration pushed", "version 3: why")),
+        ("config_push", {}, {"changed": True, "version": 3}, ("configuration pushed", "version 3")),
+        ("config_push", {}, {"changed": False, "version": 3}, None),
+        ("config_push", {"dry_run": True}, {"changed": True, "version": None}, None),
+        ("config_rollback", {}, {"changed": True, "version": 4}, ("configuration rolled back", "version 4")),
+        ("add_group", {"group": "web"}, {}, ("group added", "web")),
+        ("remove_group", {"group": "web"}, {}, ("group removed", "web")),
+        ("assign_group", {"id": "003", "group": "web"}, {}, ("group assigned", "agent 003: web")),
+        ("unassign_group", {"id": "003"}, {"removed": ["a", "b"]}, ("group unassigned", "agent 003: a, b")),
+        ("take_over", {}, {"added": 5, "regrouped": 1}, ("agents taken over", "5 agents, groups of 1 others")),
+        ("take_over", {}, {"added": 0, "regrouped": 0}, None),
+        ("remove_agent", {"id": "004", "purge": True}, {}, ("agent removed", "agent 004: purged")),
+        ("restart_agent", {"id": "all"}, {"reached": ["001", "002"]}, ("agents restarted", "agents 001, 002")),
+        ("reconnect_agent", {"id": "001"}, {"reached": ["001"]}, ("agents reconnected", "agent 001")),
+        ("reconnect_agent", {"id": "001"}, {"reached": []}, None),
+        ("respond", {"response": "drop0", "ip": "192.0.2.7"}, {"reached": ["001"]}, ("response sent", "agent 001: drop0 192.0.2.7")),
+        ("order_response", {"response": "!x", "alert": {"data": 7}}, {"reached": ["001"]}, ("response sent", "agent 001: !x")),
+        ("status", {}, {}, None),
+        ("scan_agent", {"id": "001"}, {"reached": ["001"]}, None),
+        ("drain", {"node": "w1", "force": True}, {"was_drained": False}, ("node drained", "w1 by force")),
+        ("undrain", {"node": "w1"}, {"was_drained": False}, None),
+        ("step_down", {}, {"former": "m1", "master": "m2"}, ("master changed", "m2 after m1")),
+        ("change_members", {}, {"before": ["a"], "after": ["a", "b"]}, ("members changed", "now: a, b")),
+        ("recover", {}, {"agents_from": "w1", "files_from": "w1"}, ("cluster recovered", "from w1")),
+        ("recover", {"is_tried": True}, {"agents_from": "w1"}, None),
+        ("add_group", {"group": "a\x1b[2J"}, {}, ("group added", "a\\x1b[2J")),
+    ],
+)  # fmt: skip
+def test_what_is_noted(command: str, given_: dict[str, Any], answer: Any, expected: Any) -> None:
+    question = read_question(given_, kind_named(command))
+    assert entry_of(question, filled(answer, answer_type(question))) == expected
+
+
+def test_an_order_to_many_is_one_short_entry() -> None:
+    told_of = of_agents([f"{number:03}" for number in range(1, 5000)], "web")
+    assert told_of.startswith("agents 001, 002, ") and told_of.endswith(", 020 and 4979 more: web")
+    assert len(of_agents(["9" * 8] * 5000, "x" * 500)) == MAX_ABOUT
+
+
+def test_changes_travel_whole_and_others_are_refused() -> None:
+    assert decode_change(encode_change(CHANGE)) == CHANGE
+    plain = json.loads(encode_change(CHANGE))
+    for wrong in (
+        {"at": "x"}, {"at": True}, {"at": float("nan")}, {"who": 1}, {"node": "n" * 129}, {"kind": "else"},
+        {"kind": []}, {"about": "x" * (MAX_ABOUT + 1)},
+    ):  # fmt: skip
+        with pytest.raises(PeerError):
+            decode_change(json.dumps({**plain, **wrong}).encode())
+
+
+@given(st.binary(max_size=80))
+def test_any_bytes_are_a_change_or_refused(data: bytes) -> None:
+    with pytest.raises(PeerError):
+        decode_change(data)
+
+
+def test_keys_sort_by_time_and_the_oldest_go() -> None:
+    keys = [
+        key_of(JournalEntry(at=float(at), who="", node="", kind="group added", about=""), b"\0")
+        for at in (2, 10, 9)
+    ]
+    assert sorted(keys) == [keys[0], keys[2], keys[1]]
+    many = [f"{number:017d}-00" for number in range(MAX_KEPT + 3)]
+    assert surplus(many) == many[:3] and surplus(many[:5]) == []
+
+
+def test_a_lost_answer_makes_no_second_entry_and_an_absent_engine_no_failure() -> None:
+    async def scene() -> None:
+        hub = Hub()
+        journal = Journal(hub.link("m1"), SeededEntropy())
+        hub.lose_answers("m1", 1)
+        assert await journal.note(CHANGE) and await journal.read() == [CHANGE]
+        bucket = await hub.link("m1").bucket(BUCKET)
+        await bucket.put("x", b"[]")
+        assert await journal.read() == [CHANGE], "what is none is passed over"
+        hub.cut("m1")
+        assert await journal.note(CHANGE) is False
+
+    asyncio.run(scene())
+
+
+def test_it_is_bounded() -> None:
+    async def scene() -> None:
+        hub = Hub()
+        bucket = await hub.link("m1").bucket(BUCKET)
+        for number in range(MAX_KEPT + 20):
+            await bucket.put(f"{number:017d}-00", encode_change(CHANGE))
+        journal = Journal(hub.link("m1"), SeededEntropy())
+        await journal.note(CHANGE)
+        assert len(await bucket.entries()) == MAX_KEPT
+
+    asyncio.run(scene())
+
+
+def test_who_is_the_account_and_what_failed_is_not_noted() -> None:
+    async def scene() -> None:
+        deps = dependencies(Hub().link("m1"), SimpleNamespace(holder=lambda: "m1"))
+        commands = JournalCommands(deps, Journal(deps.link, SeededEntropy()), FakeClock())
+        deps.dispatcher.add(commands, OneGroup())
+        await commands.run(AddGroup("web", asked_by="root"), "ann")
+        with pytest.raises(Refused):
+            await commands.run(AddGroup("other"), "ann")
+        (change,) = await commands.run(ListChanges(), "ann")
+        assert (change.who, change.node, change.kind, change.about) == ("ann", "m1", "group added", "web")
+
+    asyncio.run(scene())
+
+
+class OneGroup:
+    @handler
+    async def add(self, asked: AddGroup) -> Acknowledged:
+        assert asked.asked_by == "ann", "the kernel names the account, not the question"
+        if asked.group != "web":
+            raise Refused("no")
+        return Acknowledged()

@@ -1,0 +1,133 @@
+"""The own entry and the address of a node, on a host with given interfaces and names."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from garrison.cluster.network import host_addresses
+from garrison.cluster.network import placement as placement_load
+from garrison.cluster.network.own_entry import announced_address
+from garrison.cluster.network.placement import Placement, place_by_interfaces
+from garrison.config.home import Home
+from garrison.config.model import AuthConfig, ManagerConfig
+from garrison.config.parse import parse_manager
+from garrison.config.sections.checks import is_address
+from garrison.core.errors import ConfigError
+
+NAMES = {"own": ("127.0.1.1",), "a.example.org": ("192.0.2.1",), "public.example.org": ("203.0.113.1",)}
+Place = Callable[..., Placement]
+
+
+@pytest.fixture
+def place(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Place:
+    monkeypatch.setattr(
+        host_addresses, "interface_addresses", lambda: ("127.0.0.1", "192.0.2.1", "2001:db8::1")
+    )
+    monkeypatch.setattr(
+        host_addresses, "addresses_of", lambda host: (host,) if is_address(host) else NAMES.get(host, ())
+    )
+    monkeypatch.setattr(placement_load, "outward_address", lambda towards: "192.0.2.1")
+
+    def placed(nodes: str, **options: str) -> Placement:
+        lines = "".join(f"<{name}>{value}</{name}>" for name, value in options.items())
+        entries = "".join(f"<node>{node}</node>" for node in nodes.split())
+        text = f"<ossec_config><cluster><key>{'k' * 32}</key>\n{lines}\n<nodes>{entries}</nodes></cluster></ossec_config>"
+        return place_by_interfaces(parse_manager(text, "ossec.conf").config.cluster, Home(tmp_path))
+
+    return placed
+
+
+@pytest.mark.parametrize(
+    ("nodes", "options", "own"),
+    [
+        ("192.0.2.3 192.0.2.1 192.0.2.2", {}, "192.0.2.1"),
+        ("192.0.2.3 own 192.0.2.2", {}, "own"),
+        ("192.0.2.3 own 192.0.2.2", {"bind_addr": "192.0.2.1"}, "own"),
+        ("a.example.org", {"bind_addr": "192.0.2.1"}, "a.example.org"),
+        ("2001:db8::1", {"bind_addr": "::"}, "2001:db8::1"),
+        ("localhost", {}, "192.0.2.1"),
+        ("localhost", {"advertised_addr": "203.0.113.1"}, "203.0.113.1"),
+        ("public.example.org", {"advertised_addr": "203.0.113.1"}, "public.example.org"),
+        ("127.0.0.2 127.0.0.3 127.0.0.4", {"bind_addr": "127.0.0.3"}, "127.0.0.3"),
+    ],
+)
+def test_a_member_finds_and_announces_its_entry(
+    place: Place, nodes: str, options: dict[str, str], own: str
+) -> None:
+    placement = place(nodes, **options)
+    assert (placement.own, placement.address, placement.doubt) == (own, own, "")
+
+
+def test_a_member_behind_nat_reaches_its_engine_inside_the_host(place: Place) -> None:
+    placement = place("203.0.113.1 203.0.113.2 203.0.113.3", advertised_addr="203.0.113.2")
+    assert placement.engine_addresses(placement.members) == (
+        ("203.0.113.1", "127.0.0.1", "203.0.113.3"),
+        "127.0.0.1",
+    )
+
+
+def test_a_worker_with_the_bind_address_of_its_master_is_no_member(place: Place) -> None:
+    placement = place("192.0.2.9", node_type="worker", bind_addr="192.0.2.9")
+    assert (placement.own, placement.address, placement.doubt) == (None, "192.0.2.1", "")
+
+
+def test_a_candidate_without_an_entry_names_the_line(place: Place) -> None:
+    assert "correct line 3 of" in place("192.0.2.9").doubt
+
+
+@pytest.mark.parametrize(
+    ("nodes", "options", "message"),
+    [
+        ("own 192.0.2.1 192.0.2.2", {}, ":3: error: own and 192.0.2.1 under <nodes> are all this host"),
+        ("192.0.2.1", {"advertised_addr": "203.0.113.1"}, ":3: error: <advertised_addr> is 203.0.113.1, but"),
+        (
+            "192.0.2.9",
+            {"bind_addr": "192.0.2.9"},
+            ":2: error: <bind_addr> 192.0.2.9 is no address of this host",
+        ),
+        (
+            "192.0.2.1",
+            {"node_type": "worker"},
+            ":3: error: the only entry of <nodes>, 192.0.2.1, is this worker",
+        ),
+        ("own", {"node_type": "worker"}, ":3: error: the only entry of <nodes>, own, is this worker"),
+        ("192.0.2.9", {"node_type": "worker", "advertised_addr": "192.0.2.9"}, "is this worker itself"),
+        ("own 192.0.2.2 192.0.2.3", {"bind_addr": "own"}, ":2: error: <bind_addr> own is on loopback"),
+        (
+            "192.0.2.1",
+            {"advertised_addr": "0.0.0.0"},
+            ":2: error: invalid value for element 'advertised_addr'",
+        ),
+    ],
+)
+def test_a_contradiction_names_its_line(
+    place: Place, nodes: str, options: dict[str, str], message: str
+) -> None:
+    with pytest.raises(ConfigError, match=message):
+        place(nodes, **options)
+
+
+@pytest.mark.parametrize(
+    ("takes_ipv6", "guessed", "announced"),
+    [
+        (False, "192.0.2.2", "192.0.2.2"),
+        (True, "192.0.2.2", "2001:db8::2"),
+        (False, "127.0.0.1", "2001:db8::2"),
+    ],
+)
+def test_a_worker_that_connects_over_ipv6_announces_an_address_at_which_it_takes_agents(
+    takes_ipv6: bool, guessed: str, announced: str
+) -> None:
+    config = ManagerConfig(auth=AuthConfig(disabled=False, ipv6=takes_ipv6))
+    assert announced_address(config, guessed, "2001:db8::2") == announced
+
+
+def test_a_worker_that_was_a_member_and_finds_no_entry_names_the_line(place: Place, tmp_path: Path) -> None:
+    members, engine = "192.0.2.7 192.0.2.8 192.0.2.9", Home(tmp_path).engine
+    assert not place(members, node_type="worker").doubt
+    (engine / "data").mkdir(parents=True)
+    (engine / "layout").write_text("replicated")
+    assert "correct line 3 of" in place(members, node_type="worker").doubt

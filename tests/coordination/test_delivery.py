@@ -1,0 +1,30 @@
+"""Where a message of a watch stands, as its reply subject says."""
+
+from __future__ import annotations
+
+import pytest
+from nats.aio.msg import Msg
+
+from garrison.coordination.stream_reader import delivery
+from garrison.core.errors import EngineAway
+
+REPLIES = [
+    "$JS.ACK.KV_agents.c1.1.205.7.1700000000000000000.41",
+    "$JS.ACK._.acc.KV_agents.c1.1.205.7.1700000000000000000.41",
+    "$JS.ACK.hub.acc.KV_agents.c1.1.205.7.1700000000000000000.41.token",
+]
+
+
+@pytest.mark.parametrize("reply", REPLIES)
+def test_it_is_read_as_the_client_reads_it(reply: str) -> None:
+    metadata = Msg.Metadata._from_reply(reply)
+    assert delivery(reply) == (metadata.sequence.stream, metadata.sequence.consumer, metadata.num_pending)
+    assert delivery(reply) == (205, 7, 41)
+
+
+@pytest.mark.parametrize(
+    "reply", ["", "x", "$JS.ACK.a", "$JS.ACK.a.b.1.x.7.1.2", "$JS.NAK.a.b.1.205.7.1.2", "a." * 9]
+)
+def test_another_form_begins_the_watch_anew(reply: str) -> None:
+    with pytest.raises(EngineAway):
+        delivery(reply)

@@ -1,0 +1,37 @@
+"""Requests to the master across a change of master."""
+
+from __future__ import annotations
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from garrison.cluster.rpc.groups import AddGroup
+from garrison.core.errors import GarrisonError, NodeAway, Refused
+from tests.support.questions import dependencies
+
+EXISTS = "The group already exists: web"
+
+
+def refusal_after(outcomes: dict[str, GarrisonError]) -> Refused:
+    """The nodes of `outcomes` are the master one after the other, and each raises its error."""
+
+    async def call(node: str, command: str, data: bytes, timeout_s: float) -> bytes:
+        raise outcomes[node]
+
+    link = SimpleNamespace(node_name="w1", transfers=None, call=call)
+    dispatcher = dependencies(link, SimpleNamespace(holder=iter(outcomes).__next__)).dispatcher
+    with pytest.raises(Refused) as raised:
+        asyncio.run(dispatcher.ask_master(AddGroup("web")))
+    return raised.value
+
+
+def test_a_refusal_after_an_unanswered_try_says_that_the_work_may_be_done() -> None:
+    refusal = refusal_after({"m1": NodeAway("no answer"), "m2": Refused(EXISTS, 1711)})
+    assert refusal.code == 1711
+    assert refusal.message == f"{EXISTS} (m1 did not answer an earlier try, and may have carried it out)"
+
+
+def test_a_refusal_of_the_first_try_keeps_its_text() -> None:
+    assert refusal_after({"m1": Refused(EXISTS, 1711)}).message == EXISTS

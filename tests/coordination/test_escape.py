@@ -1,0 +1,48 @@
+"""Tokens of the engine's subjects: every text has one, and it is one only."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from garrison.coordination.escape import escape, unescape
+from garrison.core.errors import PeerError
+
+texts = st.text(st.characters(exclude_categories=()), min_size=1, max_size=40)
+
+
+@pytest.mark.parametrize(
+    ("text", "token"),
+    [
+        ("web-01", "web-01"),
+        ("a.b c", "a=2Eb=20c"),
+        ("=", "=3D"),
+        ("é", "=C3=A9"),
+        ("*>", "=2A=3E"),
+        ("_", "_"),
+    ],
+)
+def test_tokens(text: str, token: str) -> None:
+    assert escape(text) == token
+    assert unescape(token) == text
+
+
+@given(texts)
+def test_every_text_comes_back(text: str) -> None:
+    assert unescape(escape(text)) == text
+
+
+@given(st.text("=0123456789ABCDEFabcxyz-_.", min_size=1, max_size=12))
+def test_a_token_is_that_of_one_text_or_of_none(token: str) -> None:
+    try:
+        text = unescape(token)
+    except PeerError:
+        return
+    assert escape(text) == token
+
+
+@pytest.mark.parametrize("token", ["", ".", "a b", "=4", "=4x", "=2e", "=41", "=FF", "=C3", "a=2Eb="])
+def test_what_is_no_token_is_refused(token: str) -> None:
+    with pytest.raises(PeerError):
+        unescape(token)

@@ -1,0 +1,123 @@
+"""The lease changes hands while it is renewed all the time."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from garrison.coordination.identity.node_info import NodeInfo
+from garrison.coordination.lease import HEAD_START_S, Lease
+from garrison.coordination.presence import REFRESH_S, Presence
+from garrison.coordination.terms import read_terms
+from garrison.core.tasks import Stop, start
+from tests.support.clock import FakeClock
+from tests.support.memory_fabric import Hub, MemoryBucket
+from tests.support.wait import until
+
+
+@pytest.mark.parametrize("is_handed", [True, False])
+def test_who_gives_it_away_waits_for_the_renewal_that_is_under_way(
+    monkeypatch: pytest.MonkeyPatch, is_handed: bool
+) -> None:
+    update, is_under_way, may_end = MemoryBucket.update, asyncio.Event(), asyncio.Event()
+    may_end.set()
+
+    async def slow_update(self: MemoryBucket, key: str, value: bytes, revision: int) -> int:
+        done = await update(self, key, value, revision)
+        is_under_way.set()
+        await may_end.wait()
+        for _ in range(10):
+            await asyncio.sleep(0)  # the watch tells of the write before its answer is there
+        return done
+
+    async def scene() -> None:
+        hub, clock, stop = Hub(), FakeClock(), Stop()
+        one = Lease(hub.link("m1"), clock, "one", is_candidate=True)
+        running = [start(one.run(stop), name="one")]
+        await until(one.is_held)
+        two = Lease(hub.link("m2"), clock, "two", is_candidate=True)
+        running.append(start(two.run(stop), name="two"))
+        may_end.clear()
+        is_under_way.clear()
+        await clock.advance(1.1)
+        await is_under_way.wait()
+        giving = start(one.hand_to("m2") if is_handed else one.step_down(), name="give")
+        await asyncio.sleep(0)
+        may_end.set()
+        await giving
+
+        async def is_taken() -> bool:
+            await clock.advance(0.1)
+            return two.is_held()
+
+        began = clock.monotonic()
+        await until(is_taken, what="the other one has it")
+        assert clock.monotonic() - began < 2, "at once, not when the time is over"
+        assert not one.is_held()
+
+        async def formers() -> list[str]:
+            await clock.advance(0.1)
+            return [term.former for term in await read_terms(hub.link("m3"))]
+
+        found: list[str] = []
+        while len(found) < 2:
+            found = await formers()
+        assert found == ["m1", ""], "the journal of terms names the holder before"
+        stop.set()
+        await clock.advance(5)
+        await asyncio.gather(*running)
+
+    monkeypatch.setattr(MemoryBucket, "update", slow_update)
+    asyncio.run(scene())
+
+
+@pytest.mark.parametrize("first_starts", [True, False])
+def test_the_first_member_gets_the_first_term_if_it_starts_in_time(first_starts: bool) -> None:
+    async def scene() -> None:
+        hub, clock, stop = Hub(), FakeClock(), Stop()
+        first = Lease(hub.link("m1"), clock, "one", is_candidate=True)
+        second = Lease(hub.link("m2"), clock, "two", is_candidate=True, gives_way=True)
+        running = [start(second.run(stop), name="two")]
+        await clock.advance(HEAD_START_S / 2)
+        assert not second.is_held()
+        if first_starts:
+            running.append(start(first.run(stop), name="one"))
+
+        async def holder() -> str | None:
+            await clock.advance(0.5)
+            return second.holder()
+
+        await until(holder)
+        assert second.holder() == ("m1" if first_starts else "m2")
+        stop.set()
+        await asyncio.gather(*running)
+
+    asyncio.run(scene())
+
+
+def test_a_master_stops_although_the_engine_confirms_no_write(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def no_answer(*_: object) -> None:
+        await asyncio.Event().wait()
+
+    async def scene() -> None:
+        link, clock, stop = Hub().link("m1"), FakeClock(), Stop()
+        info = NodeInfo(name="m1", instance="i", type="master", version="1", address="::1", joined_at=1.0)
+        lease, presence = Lease(link, clock, "one", is_candidate=True), Presence(link, clock, info)
+        running = asyncio.gather(lease.run(stop), presence.run(stop))
+        await until(lease.is_held)
+        monkeypatch.setattr("garrison.coordination.lease.TRY_WITHIN_S", 0.01)
+        for name in ("update", "delete"):
+            monkeypatch.setattr(MemoryBucket, name, no_answer)
+        await clock.advance(REFRESH_S)
+        stop.set()
+
+        async def has_ended() -> bool:
+            await clock.advance(1)
+            return running.done()
+
+        await until(has_ended)
+        await running
+        assert not lease.is_held()
+
+    asyncio.run(scene())

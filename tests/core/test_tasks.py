@@ -1,0 +1,178 @@
+"""Tasks end with their owner, and their errors are logged."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from garrison.core.clock import SystemClock
+from garrison.core.errors import FabricError
+from garrison.core.tasks import Stop, TaskSet, Wakeup, first_of, follow, keep_running, pause, run_all, start
+from tests.support.clock import FakeClock
+
+
+def test_an_owner_that_is_cancelled_while_its_tasks_end_is_cancelled() -> None:
+    async def scene() -> None:
+        is_ending, may_end = asyncio.Event(), asyncio.Event()
+
+        async def slow_to_end() -> None:
+            try:
+                await asyncio.Event().wait()
+            finally:
+                is_ending.set()
+                await may_end.wait()
+
+        async def own() -> None:
+            task_set = TaskSet("test")
+            task_set.start(slow_to_end(), name="slow")
+            await asyncio.sleep(0)
+            await task_set.end()
+
+        owner = start(own(), name="owner")
+        await is_ending.wait()
+        owner.cancel()
+        may_end.set()
+        with pytest.raises(asyncio.CancelledError):
+            await owner
+
+    asyncio.run(scene())
+
+
+def test_work_that_is_done_together_ends_together() -> None:
+    async def scene() -> None:
+        begun, ended = asyncio.Event(), asyncio.Event()
+
+        async def first() -> int:
+            await begun.wait()
+            return 1
+
+        async def second() -> int:
+            begun.set()
+            return 2
+
+        assert await run_all(first(), second(), name="both") == [1, 2]
+
+        async def endless() -> int:
+            try:
+                return await asyncio.get_running_loop().create_future()
+            finally:
+                ended.set()
+
+        async def fails() -> int:
+            raise ValueError("no")
+
+        with pytest.raises(ValueError, match="no"):
+            await run_all(endless(), fails(), name="one")
+        assert ended.is_set()
+
+    asyncio.run(scene())
+
+
+def test_a_bell_that_rang_before_somebody_rested_is_heard() -> None:
+    async def scene() -> None:
+        wakeup, stop = Wakeup(), Stop()
+        wakeup.set()
+        wakeup.set()
+        assert await wakeup.wait(stop)
+        waiting = start(wakeup.wait(stop), name="wait")
+        await asyncio.sleep(0)
+        assert not waiting.done(), "it was heard once"
+        wakeup.set()
+        assert await waiting
+        wakeup.set()
+        wakeup.clear()
+        waiting = start(wakeup.wait(stop), name="wait")
+        await asyncio.sleep(0)
+        stop.set()
+        assert not await waiting and not await wakeup.wait(stop)
+
+    asyncio.run(scene())
+
+
+def test_a_pause_ends_with_its_time_or_with_the_stop() -> None:
+    async def scene() -> None:
+        clock, stop = FakeClock(), Stop()
+        pausing = start(pause(clock, 5.0, stop), name="pause")
+        await clock.advance(4.9)
+        assert not pausing.done()
+        await clock.advance(0.1)
+        assert await pausing
+        pausing = start(pause(clock, 5.0, stop), name="pause")
+        await asyncio.sleep(0)
+        stop.set()
+        assert not await pausing and not await pause(clock, 5.0, stop)
+        assert not stop.alarms
+
+    asyncio.run(scene())
+
+
+def test_a_duty_that_fails_begins_again_until_it_is_told_to_end() -> None:
+    async def scene() -> None:
+        clock, stop = FakeClock(), Stop()
+        began: list[float] = []
+        told: list[str] = []
+
+        async def duty(stop: Stop) -> None:
+            began.append(clock.monotonic())
+            if len(began) < 4:
+                raise PermissionError(13, "no")
+            await stop.wait()
+
+        keeping = start(
+            keep_running(
+                clock, duty, stop, name="duty", on_failure=lambda name, error: told.append(f"{name} {error}")
+            ),
+            name="duty",
+        )
+        await clock.advance(100.0)
+        assert began == [0.0, 1.0, 3.0, 7.0], "with growing pauses"
+        assert told == ["duty [Errno 13] no"] * 3
+        stop.set()
+        await asyncio.wait_for(keeping, 10.0)
+
+    asyncio.run(scene())
+
+
+def test_a_duty_that_fails_at_the_end_does_not_begin_again() -> None:
+    async def scene() -> None:
+        clock, stop = FakeClock(), Stop()
+
+        async def duty(stop: Stop) -> None:
+            await stop.wait()
+            raise OSError("at the end")
+
+        keeping = start(keep_running(clock, duty, stop, name="duty"), name="duty")
+        await asyncio.sleep(0)
+        stop.set()
+        await asyncio.wait_for(keeping, 10.0)
+
+    asyncio.run(scene())
+
+
+def test_the_first_wait_ends_coroutines_but_not_the_futures_of_the_caller() -> None:
+    async def scene() -> None:
+        kept = asyncio.get_running_loop().create_future()
+        done = await first_of(
+            kept, asyncio.Event().wait(), asyncio.sleep(0, "first"), asyncio.sleep(0, "second")
+        )
+        assert done.result() == "first"
+        owner = start(first_of(kept, asyncio.Event().wait()), name="owner")
+        await asyncio.sleep(0)
+        owner.cancel()
+        await asyncio.wait([owner])
+        assert not kept.done() and asyncio.all_tasks() == {asyncio.current_task()}
+
+    asyncio.run(scene())
+
+
+def test_a_table_is_watched_again_unless_the_error_is_a_bug(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("garrison.core.tasks.WATCH_AGAIN_S", 0.0)
+    ends = iter([FabricError("away"), None, KeyError("bug")])
+
+    async def watch(stop: Stop) -> None:
+        if (error := next(ends)) is not None:
+            raise error
+
+    with pytest.raises(KeyError, match="bug"):
+        asyncio.run(follow(SystemClock(), watch, Stop(), name="table"))

@@ -1,0 +1,129 @@
+"""Links in the shared folders, and files that cannot be shared."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from garrison.core.errors import StoreError
+from garrison.filesync.links import LinkTarget, mount_kinds, why_refused
+from garrison.filesync.local_store import LocalStore
+
+GROUP = "etc/shared/web"
+
+
+@pytest.fixture
+def home(tmp_path: Path) -> Path:
+    (tmp_path / GROUP).mkdir(parents=True)
+    (tmp_path / "etc/rules").mkdir()
+    return tmp_path
+
+
+def test_links_inside_the_folder_are_read_and_others_are_refused(home: Path) -> None:
+    group = home / GROUP
+    (group / "..data").mkdir()
+    (group / "..data/agent.conf").write_text("<agent_config/>")
+    (group / "agent.conf").symlink_to("..data/agent.conf")
+    (group / "same").symlink_to("..data")
+    (home / "etc/shared/copy").symlink_to("web")
+    (home / "etc/authd.secret").write_text("secret")
+    for name, target in {
+        "shadow": "/etc/shadow",
+        "secret": "../../authd.secret",
+        "environ": "/proc/self/environ",
+        "gone": "nothing",
+        "itself": "itself",
+        "above": "..",
+        "etc": "/etc",
+    }.items():
+        (group / name).symlink_to(target)
+    disk = LocalStore(home)
+    tree = disk.tree()
+    assert tree.keys() == {
+        f"{GROUP}/agent.conf",
+        f"{GROUP}/same/agent.conf",
+        "etc/shared/copy/agent.conf",
+        "etc/shared/copy/same/agent.conf",
+    }
+    refused = {path.removeprefix(f"{GROUP}/"): why for path, why in disk.left_out.items() if GROUP in path}
+    assert refused["shadow"] == "it is a link to /etc/shadow, outside its folder"
+    assert refused["etc"] == "it is a link to /etc, outside its folder"
+    assert "outside its folder" in refused["secret"] and "outside its folder" in refused["environ"]
+    assert refused["gone"] == "it is a link to a file that is not there"
+    assert "Too many levels" in refused["itself"]
+    assert refused["above"] == "it is a link to a folder that holds it"
+    with pytest.raises(StoreError, match="outside its folder"):
+        disk.read(f"{GROUP}/shadow")
+
+
+def test_a_link_to_a_mounted_volume_is_read(home: Path) -> None:
+    """As a ConfigMap that is mounted beside the home. Shared memory is a file system of its own on every Linux."""
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as volume:
+        (Path(volume) / "agent.conf").write_text("<agent_config/>")
+        (home / GROUP / "agent.conf").symlink_to(f"{volume}/agent.conf")
+        (home / "etc/shared/db").symlink_to(volume)
+        (home / "etc/authd.pass").symlink_to(f"{volume}/agent.conf")
+        disk = LocalStore(home)
+        assert disk.tree().keys() == {f"{GROUP}/agent.conf", "etc/shared/db/agent.conf", "etc/authd.pass"}
+        assert disk.left_out == {}
+
+
+def test_links_of_an_operator_are_neither_replaced_nor_written_through(home: Path) -> None:
+    group, disk = home / GROUP, LocalStore(home)
+    (group / "real.conf").write_text("mine")
+    (group / "agent.conf").symlink_to("real.conf")
+    (home / "etc/shared/copy").symlink_to("web")
+    for path in (f"{GROUP}/agent.conf", "etc/shared/copy/real.conf"):
+        with pytest.raises(StoreError, match="is a link, which only an operator changes"):
+            disk.write(path, b"other")
+        with pytest.raises(StoreError, match="is a link, which only an operator changes"):
+            disk.delete(path)
+    assert not disk.create(f"{GROUP}/agent.conf", b"template")
+    assert (group / "agent.conf").is_symlink() and (group / "real.conf").read_text() == "mine"
+
+
+def test_a_file_that_is_no_file_is_named(home: Path) -> None:
+    os.mkfifo(home / GROUP / "pipe")
+    (home / GROUP / "x.swp").write_text("an editor's")
+    (home / GROUP / ".hidden").write_text("nobody's")
+    disk = LocalStore(home)
+    assert disk.tree() == {}
+    assert disk.left_out == {f"{GROUP}/pipe": "it is not a regular file"}
+
+
+HOST_MOUNTS = frozenset({1, 2})
+
+
+@pytest.mark.parametrize(
+    ("target", "why"),
+    [
+        (LinkTarget(path="/home/etc/shared/web/x", mount=2, kind="ext4", is_by_operator=False), ""),
+        (LinkTarget(path="/config/x", mount=7, kind="tmpfs", is_by_operator=True), ""),
+        (
+            LinkTarget(path="/config/x", mount=7, kind="tmpfs", is_by_operator=False),
+            "it is a link to /config/x that neither root nor the manager's user placed",
+        ),
+        (
+            LinkTarget(path="/home/etc/shared-not", mount=2, kind="ext4", is_by_operator=True),
+            "it is a link to /home/etc/shared-not, outside its folder",
+        ),
+        (
+            LinkTarget(path="/etc/shadow", mount=1, kind="overlay", is_by_operator=True),
+            "it is a link to /etc/shadow, outside its folder",
+        ),
+        (
+            LinkTarget(path="/proc/1/environ", mount=9, kind="proc", is_by_operator=True),
+            "it is a link to /proc/1/environ, outside its folder",
+        ),
+    ],
+)
+def test_which_links_are_followed(target: LinkTarget, why: str) -> None:
+    assert why_refused(target, "/home/etc/shared", HOST_MOUNTS) == why
+
+
+def test_kinds_of_mounts() -> None:
+    text = "24 1 0:22 / /proc rw,nosuid shared:5 - proc proc rw\n31 1 8:1 / / rw - ext4 /dev/a\\040b rw\n"
+    assert mount_kinds(text) == {24: "proc", 31: "ext4"}

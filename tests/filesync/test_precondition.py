@@ -1,0 +1,34 @@
+"""Conditions of an upload about the file that it replaces."""
+
+from __future__ import annotations
+
+import pytest
+
+from garrison.filesync.precondition import ABSENT, PRESENT, is_met, wanted_by
+
+ONE, TWO = "1" * 64, "a" * 64
+
+
+@pytest.mark.parametrize(
+    ("headers", "met_by"),
+    [
+        ({}, {ONE, TWO, None}),
+        ({"if-match": f'"{ONE}"'}, {ONE}),
+        ({"if-match": f'"{ONE}" , "{TWO}"'}, {ONE, TWO}),
+        ({"if-match": "*"}, {ONE, TWO}),
+        ({"if-none-match": " * "}, {None}),
+        ({"if-match": f'W/"{ONE}"'}, {ONE}),
+        ({"if-match": ""}, set()),
+        ({"if-match": f'"{ONE}0", "x"'}, set()),
+        ({"if-none-match": "*", "if-match": "*"}, set()),
+        ({"if-match": '""'}, set()),
+        ({"if-match": f'"{ABSENT}", "{PRESENT}", "*", "-"'}, set()),
+    ],
+)
+def test_which_files_may_be_changed(headers: dict[str, str], met_by: set[str | None]) -> None:
+    assert {each for each in (ONE, TWO, None) if is_met(wanted_by(headers), each)} == met_by
+
+
+def test_nonsense_is_told() -> None:
+    with pytest.raises(ValueError, match="If-None-Match"):
+        wanted_by({"if-none-match": f'"{ONE}"'})

@@ -1,0 +1,444 @@
+"""Shared files over the in-memory engine: a master and workers, edits on both sides, loss and return."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import threading
+from collections.abc import AsyncIterator, Callable, Coroutine
+from contextlib import asynccontextmanager
+from pathlib import Path
+from zlib import crc32
+
+import pytest
+
+from garrison.core.errors import FabricError, Refused
+from garrison.core.tasks import Stop, start
+from garrison.filesync import change_store, manifest, precondition, versions
+from garrison.filesync.local_store import item_of
+from garrison.filesync.manifest import Step
+from garrison.filesync.sync import SharedFiles
+from garrison.filesync.versions import ChangeStamp, FileVersion, encode_version
+from tests.support.clock import FakeClock, SeededEntropy
+from tests.support.memory_fabric import Hub
+from tests.support.wait import until
+
+QUIET_S = 10.0
+
+
+class Node:
+    def __init__(self, hub: Hub, root: Path, name: str, is_master: Callable[[], bool]) -> None:
+        self.root = root
+        (root / "etc/shared/default").mkdir(parents=True)
+        for folder in ("etc/rules", "etc/decoders", "etc/lists", "queue"):
+            (root / folder).mkdir(parents=True)
+        self.changes: list[str] = []
+        self.clock = FakeClock()
+        self.is_master = is_master
+        entropy = SeededEntropy(crc32(name.encode()))
+        self.files = SharedFiles(hub.link(name), root, self.clock, lambda: self.is_master(), entropy, QUIET_S)
+        self.files.on_change(self.changes.append)
+
+    def write(self, path: str, text: str) -> None:
+        (self.root / path).parent.mkdir(parents=True, exist_ok=True)
+        (self.root / path).write_text(text)
+
+    def read(self, path: str) -> str | None:
+        file = self.root / path
+        return file.read_text() if file.is_file() else None
+
+
+@asynccontextmanager
+async def running(*nodes: Node) -> AsyncIterator[None]:
+    stop = Stop()
+    tasks = [start(node.files.run(stop), name=str(node.root)) for node in nodes]
+    try:
+        for node in nodes:
+            await asyncio.wait_for(node.files.settled.wait(), 60)
+        yield
+    finally:
+        stop.set()
+        await asyncio.gather(*tasks)
+
+
+def cluster(tmp_path: Path) -> tuple[Hub, Node, Node]:
+    hub = Hub()
+    master = Node(hub, tmp_path / "m", "master", lambda: True)
+    worker = Node(hub, tmp_path / "w", "worker", lambda: False)
+    master.write("etc/shared/default/agent.conf", "<agent_config/>\n")
+    master.write("etc/rules/local_rules.xml", "<group/>")
+    master.write("etc/authd.pass", "secret\n")
+    return hub, master, worker
+
+
+async def at_rest(master: Node) -> None:
+    """The master sees what was edited by hand, and that nobody goes on with it."""
+    await master.files.round()
+    await master.clock.advance(QUIET_S)
+    await master.files.round()
+
+
+def test_a_worker_gets_what_the_master_has_and_hears_of_it(tmp_path: Path) -> None:
+    async def scene() -> None:
+        _, master, worker = cluster(tmp_path)
+        worker.write("etc/rules/old.xml", "only here")
+        async with running(master, worker):
+            await until(lambda: worker.read("etc/authd.pass") == "secret\n")
+            await until(lambda: worker.read("etc/shared/default/agent.conf") == "<agent_config/>\n")
+            await until(lambda: worker.read("etc/rules/old.xml") is None)
+            await until(lambda: {"groups", "rules", "password"} <= set(worker.changes))
+            assert (worker.root / "etc/authd.pass").stat().st_mode & 0o777 == 0o640
+
+    asyncio.run(scene())
+
+
+def test_a_file_that_comes_back_while_it_is_deleted_here_stays_in_the_cluster(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The next master must not take its own deletion for an order to delete the file everywhere."""
+    path = "etc/rules/local_rules.xml"
+    is_deleted, is_back = threading.Event(), threading.Event()
+
+    async def scene() -> None:
+        hub = Hub()
+        master_name = "m"
+        master, other = (
+            Node(hub, tmp_path / each, each, lambda each=each: each == master_name) for each in "mw"
+        )
+        master.write(path, "<group/>")
+        async with running(master, other):
+            await until(lambda: other.read(path) == "<group/>")
+            delete = other.files._disk.delete
+
+            def slow_delete(gone: str) -> None:
+                delete(gone)
+                is_deleted.set()
+                assert is_back.wait(60)
+
+            monkeypatch.setattr(other.files._disk, "delete", slow_delete)
+            (master.root / path).unlink()
+            await master.files.round()
+            await until(is_deleted.is_set)
+            master.write(path, "<group/>")
+            await master.files.round()
+            await until(lambda: path in (other.files.truth() or {}))
+            master_name = "w"
+            is_back.set()
+            for _ in range(3):
+                await other.files.round()
+            assert other.read(path) == "<group/>"
+
+    asyncio.run(scene())
+
+
+def test_an_edit_on_the_master_travels_and_one_on_a_worker_is_put_back(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def scene() -> None:
+        _, master, worker = cluster(tmp_path)
+        async with running(master, worker):
+            master.write("etc/rules/local_rules.xml", "<group>new</group>")
+            await master.files.round()
+            await until(lambda: worker.read("etc/rules/local_rules.xml") == "<group>new</group>")
+            worker.write("etc/rules/local_rules.xml", "mine")
+            await worker.files.round()
+            assert worker.read("etc/rules/local_rules.xml") == "<group>new</group>"
+            assert "was changed on this node and is put back" in caplog.text
+            (master.root / "etc/rules/local_rules.xml").unlink()
+            await master.files.round()
+            await until(lambda: worker.read("etc/rules/local_rules.xml") is None)
+
+    asyncio.run(scene())
+
+
+def test_what_was_edited_while_the_engine_was_away_catches_up(tmp_path: Path) -> None:
+    async def scene() -> None:
+        hub, master, worker = cluster(tmp_path)
+        async with running(master, worker):
+            hub.cut_all()
+            master.write("etc/lists/bad", "1.2.3.4:x\n")
+            await master.files.round()
+            assert worker.read("etc/lists/bad") is None
+            hub.heal_all()
+            await until(lambda: _round_and_read(master, worker))
+
+    async def _round_and_read(master: Node, worker: Node) -> bool:
+        await master.files.round()
+        return worker.read("etc/lists/bad") == "1.2.3.4:x\n"
+
+    asyncio.run(scene())
+
+
+def test_what_a_former_master_had_on_its_way_does_not_cover_the_next_ones(tmp_path: Path) -> None:
+    """It stops between its look at the lease and the write; meanwhile another master changes the same file."""
+
+    async def scene() -> None:
+        _, former, other = cluster(tmp_path)
+        path = "etc/rules/local_rules.xml"
+        async with running(former, other):
+            is_stopped, goes_on = asyncio.Event(), asyncio.Event()
+            store = former.files.manifest.store()
+            put = store.put
+
+            async def frozen(content: bytes) -> str:
+                is_stopped.set()
+                await goes_on.wait()
+                return await put(content)
+
+            store.put = frozen  # type: ignore[method-assign]
+            former.write(path, "<group>late</group>")
+            late = start(former.files.round(), name="late")
+            await asyncio.wait_for(is_stopped.wait(), 60)
+            other.is_master = lambda: True
+            other.write(path, "<group>newer</group>")
+            await other.files.round()
+            goes_on.set()
+            former.is_master = lambda: False
+            await late
+
+            async def both_have_the_newer() -> bool:
+                await former.files.round()
+                await other.files.round()
+                return former.read(path) == other.read(path) == "<group>newer</group>"
+
+            await until(both_have_the_newer)
+
+    asyncio.run(scene())
+
+
+def test_a_node_is_settled_when_it_has_all_files_and_not_those_of_the_first_round(tmp_path: Path) -> None:
+    """The rest of the list becomes known while the first file is still under way."""
+
+    async def scene() -> None:
+        hub = Hub()
+        table, store = await hub.link("master").bucket("manifest"), await hub.link("master").files("shared")
+
+        async def publish(path: str, content: bytes) -> None:
+            await store.put(content)
+            await table.put(path, encode_version(FileVersion(item=item_of(content), stamp=ChangeStamp())))
+
+        await publish("etc/authd.pass", b"secret\n")
+        worker = Node(hub, tmp_path, "worker", lambda: False)
+        is_waiting, goes_on, do = asyncio.Event(), asyncio.Event(), worker.files.steps.do
+
+        async def slow(step: Step, revision: int, content: bytes | None) -> None:
+            is_waiting.set()
+            await goes_on.wait()
+            await do(step, revision, content)
+
+        worker.files.steps.do = slow  # type: ignore[method-assign]
+        stop = Stop()
+        running = start(worker.files.run(stop), name="worker")
+        await asyncio.wait_for(is_waiting.wait(), 60)
+        await publish("etc/rules/late.xml", b"<group/>")
+        await table.put(manifest.COMPLETE, b"{}")
+        await until(lambda: worker.files.manifest.table is not None)
+        goes_on.set()
+        await asyncio.wait_for(worker.files.settled.wait(), 60)
+        assert worker.read("etc/rules/late.xml") == "<group/>"
+        stop.set()
+        await running
+
+    asyncio.run(scene())
+
+
+def test_a_new_home_that_becomes_master_does_not_undo_the_truth(tmp_path: Path) -> None:
+    async def scene() -> None:
+        hub, master, worker = cluster(tmp_path)
+        async with running(master, worker):
+            pass
+        fresh = Node(hub, tmp_path / "f", "fresh", lambda: True)
+        fresh.write("etc/shared/default/agent.conf", "a fresh template")
+        async with running(fresh):
+            assert fresh.read("etc/shared/default/agent.conf") == "<agent_config/>\n"
+            assert fresh.read("etc/authd.pass") == "secret\n"
+
+    asyncio.run(scene())
+
+
+async def acted(node: Node, work: Coroutine[None, None, None]) -> None:
+    """Run a command to its end while the node's clock advances, so that it can retry after a conflict."""
+    task = start(work, name="command")
+
+    async def is_done() -> bool:
+        await node.clock.advance(change_store.PUBLISH_AGAIN_S)
+        return task.done()
+
+    await until(is_done)
+    await task
+
+
+def test_groups_are_made_on_the_master_and_known_everywhere(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(change_store, "PUBLISHED_WITHIN_S", 1e9)
+
+    async def scene() -> None:
+        _, master, worker = cluster(tmp_path)
+        async with running(master, worker):
+            await acted(master, master.files.changes.create_group("web"))
+            await until(lambda: worker.files.group_exists("web"))
+            assert worker.files.groups() == ["default", "web"]
+            await until(lambda: worker.files.bundle(("web",)) == master.files.bundle(("web",)))
+            bundle = worker.files.bundle(("web",))
+            assert bundle is not None and bundle.data.startswith(b"#web\n!")
+            with pytest.raises(Refused, match="already exists"):
+                await master.files.changes.create_group("web")
+            for name in ("../x", ".", "..", "a b", "", ".x", "x" * 129):
+                with pytest.raises(Refused, match="Incorrect format"):
+                    await master.files.changes.create_group(name)
+            with pytest.raises(Refused, match="master"):
+                await worker.files.changes.create_group("db")
+            with pytest.raises(Refused, match="not deletable"):
+                await master.files.changes.remove_group("default")
+            await acted(master, master.files.changes.remove_group("web"))
+            await until(lambda: not worker.files.group_exists("web"))
+            await until(lambda: worker.files.bundle(("web",)) is None)
+
+    asyncio.run(scene())
+
+
+def test_a_folder_made_by_hand_is_a_group(tmp_path: Path) -> None:
+    async def scene() -> None:
+        _, master, worker = cluster(tmp_path)
+        async with running(master, worker):
+            (master.root / "etc/shared/db").mkdir()
+            await at_rest(master)
+            await until(lambda: worker.read("etc/shared/db/agent.conf"))
+
+    asyncio.run(scene())
+
+
+def test_of_two_who_saw_the_same_file_one_may_change_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(change_store, "PUBLISHED_WITHIN_S", 1e9)
+
+    async def scene() -> None:
+        _, master, _ = cluster(tmp_path)
+        path = "etc/rules/new.xml"
+
+        async def change(text: bytes, *wanted: str) -> bytes:
+            try:
+                await master.files.changes.change_file(
+                    path, await master.files.changes.put_content(text), wanted
+                )
+            except Refused as refused:
+                assert refused.code == precondition.CHANGED
+                return b""
+            return text
+
+        async def won(*changes: Coroutine[None, None, bytes]) -> bytes:
+            tasks = [start(each, name="change") for each in changes]
+
+            async def are_done() -> bool:
+                await master.clock.advance(change_store.PUBLISH_AGAIN_S)
+                return all(task.done() for task in tasks)
+
+            await until(are_done)
+            (winner,) = filter(None, [task.result() for task in tasks])
+            assert master.read(path) == winner.decode()
+            return winner
+
+        async with running(master):
+            both = (precondition.ABSENT,)
+            first = await won(change(b"one", *both), change(b"two", *both))
+            seen = hashlib.sha256(first).hexdigest()
+            await won(*(change(b"%d" % number, seen) for number in range(20)))
+
+    asyncio.run(scene())
+
+
+def test_what_a_file_held_before_stays_known_with_who_put_it_there(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(change_store, "PUBLISHED_WITHIN_S", 1e9)
+
+    async def scene() -> None:
+        hub, master, worker = cluster(tmp_path)
+        path = "etc/rules/local_rules.xml"
+
+        async def change(text: bytes | None, who: str) -> None:
+            digest = None if text is None else await master.files.changes.put_content(text)
+            await acted(master, master.files.changes.change_file(path, digest, who=who))
+
+        async def told(node: Node) -> list[tuple[str, str]]:
+            now, former = await node.files.changes.versions(path)
+            every = [each for each in (now, *former) if each is not None]
+            return [
+                (str(await node.files.changes.version(path, each.item.digest)), each.stamp.who)
+                for each in every
+            ]
+
+        async with running(master, worker):
+            await change(b"one", "api:ann")
+            master.write(path, "by hand")
+            await master.files.round()
+            await change(b"two", "api:bob")
+            expected = [("b'two'", "api:bob"), ("b'by hand'", ""), ("b'one'", "api:ann"), ("b'<group/>'", "")]
+            assert await told(master) == await told(worker) == expected
+            await change(None, "api:ann")
+            assert await told(worker) == expected
+            for number in range(versions.MAX_KEPT):
+                await change(b"%d" % number, "api:ann")
+            await change(b"two", "api:eve")
+            kept = await told(worker)
+            assert len(kept) == versions.MAX_KEPT + 1 and kept[0] == ("b'two'", "api:eve")
+            assert kept[-1] == ("b'0'", "api:ann")
+            files = await hub.link("any").files("shared")
+            with pytest.raises(FabricError):  # nobody names it any more
+                await files.get(hashlib.sha256(b"by hand").hexdigest())
+            with pytest.raises(Refused, match="no such version"):
+                await worker.files.changes.version(path, hashlib.sha256(b"secret\n").hexdigest())
+            with pytest.raises(Refused, match="not a file with versions"):
+                await worker.files.changes.versions("etc/authd.pass")
+
+    asyncio.run(scene())
+
+
+def test_a_changed_group_file_changes_the_bundle(tmp_path: Path) -> None:
+    async def scene() -> None:
+        _, master, worker = cluster(tmp_path)
+        async with running(master, worker):
+            before = worker.files.bundle(("default",))
+            master.write("etc/shared/default/extra.txt", "more")
+            await at_rest(master)
+            await until(lambda: worker.files.bundle(("default",)) != before)
+            assert worker.files.group_store.files_of("default")[0][0] == "agent.conf"
+
+    asyncio.run(scene())
+
+
+def test_links_are_neither_read_nor_written_through(tmp_path: Path) -> None:
+    async def scene() -> None:
+        _, master, worker = cluster(tmp_path)
+        outside = tmp_path / "outside"
+        outside.mkdir()
+        (master.root / "etc/rules/passwd.xml").symlink_to("/etc/passwd")
+        (worker.root / "etc/shared/default").rmdir()
+        (worker.root / "etc/shared/default").symlink_to(outside)
+        stop = Stop()
+        tasks = [start(node.files.run(stop), name="n") for node in (master, worker)]
+        await asyncio.wait_for(master.files.settled.wait(), 60)
+        await until(lambda: worker.read("etc/rules/local_rules.xml"))
+        await worker.files.round()
+        stop.set()
+        await asyncio.gather(*tasks)
+        assert worker.read("etc/rules/passwd.xml") is None
+        assert list(outside.iterdir()) == []
+
+    asyncio.run(scene())
+
+
+def test_a_worker_waits_for_a_change_that_its_caller_made(tmp_path: Path) -> None:
+    async def scene() -> None:
+        _, master, worker = cluster(tmp_path)
+        path, content = "etc/shared/default/agent.conf", b"<agent_config></agent_config>"
+        async with running(master, worker):
+            digest = await worker.files.changes.put_content(content)
+            changing = start(master.files.changes.change_file(path, digest), name="change")
+            await worker.files.until_here(path, lambda here: here == digest)
+            assert worker.files.group_store.contents_of("default")["agent.conf"] == content
+            await changing
+
+    asyncio.run(scene())

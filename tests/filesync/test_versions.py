@@ -1,0 +1,72 @@
+"""Which former contents of a file are kept, and that their entries are read with care."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from garrison.core.errors import PeerError
+from garrison.filesync.manifest import SharedItem
+from garrison.filesync.versions import (
+    MAX_GONE,
+    MAX_KEPT,
+    ChangeStamp,
+    FileVersion,
+    decode_version,
+    decode_versions,
+    encode_version,
+    encode_versions,
+    surplus,
+    with_former,
+)
+
+MIB = 1 << 20
+
+
+def version(number: int, size: int = 1) -> FileVersion:
+    return FileVersion(
+        item=SharedItem(digest=f"{number:064x}", size=size),
+        stamp=ChangeStamp(at=number, who="ann", node="m1"),
+    )
+
+
+def test_the_newest_are_kept_in_number_and_size() -> None:
+    kept: tuple[FileVersion, ...] = ()
+    for number in range(MAX_KEPT + 5):
+        kept = with_former(kept, version(number))
+    assert [each.stamp.at for each in kept] == list(range(5, MAX_KEPT + 5))
+    kept = with_former(kept, version(90, 30 * MIB))
+    kept = with_former(kept, version(91, 30 * MIB))
+    kept = with_former(kept, version(92, 30 * MIB))
+    assert [each.stamp.at for each in kept] == [91, 92]
+
+
+def test_of_deleted_files_those_that_went_last_are_kept() -> None:
+    every = {f"etc/rules/{number}.xml": (version(number),) for number in range(MAX_GONE + 3)}
+    assert surplus(every, ["etc/rules/0.xml"]) == ["etc/rules/2.xml", "etc/rules/1.xml"]
+
+
+def test_entries_come_back() -> None:
+    both = (version(1), version(2))
+    assert decode_versions(encode_versions(both)) == both
+    assert decode_version(encode_version(both[0])) == both[0]
+    bare = decode_version(b'{"digest": "%s", "size": 3}' % (b"a" * 64))
+    assert bare.stamp == ChangeStamp()
+
+
+@given(st.binary(max_size=200))
+def test_any_entry_is_versions_or_an_error(value: bytes) -> None:
+    try:
+        found = decode_versions(value)
+    except PeerError:
+        return
+    assert decode_versions(encode_versions(found)) == found
+
+
+@pytest.mark.parametrize(
+    "more", ['"at": "now"', '"at": true', '"who": 7', '"node": "%s"' % ("n" * 129), '"at": NaN']
+)
+def test_a_stamp_of_another_form_is_refused(more: str) -> None:
+    with pytest.raises(PeerError):
+        decode_version(f'{{"digest": "{"a" * 64}", "size": 3, {more}}}'.encode())

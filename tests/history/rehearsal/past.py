@@ -1,0 +1,105 @@
+"""A small ruleset, and events for it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+from garrison.analysis.compile import compile_program
+from garrison.analysis.event import Arrival
+from garrison.analysis.run import Analyzer
+from garrison.analysis.source import Source, SourceFile
+from garrison.history.rehearsal.job_process import HistoryJob
+from garrison.history.rehearsal.orders import JobHeader, JobOrder, JobTask, ProcessOrder, describe_task
+from garrison.history.rehearsal.period import DAY_S, ReplayPeriod
+from garrison.history.rehearsal.rpc import JobStatus
+from garrison.history.rehearsal.status import final_status
+from tests.history.written import spool
+
+BEGIN = 20_000.0 * DAY_S
+PERIOD = ReplayPeriod(since=BEGIN, until=BEGIN + 3 * DAY_S)
+LOCAL = "etc/rules/local.xml"
+DECODERS = rb"""
+<decoder name="door"><program_name>^door</program_name><prematch>^v1 </prematch></decoder>
+<decoder name="door-fields"><parent>door</parent><regex>(\S+) from (\S+)</regex><order>user, srcip</order></decoder>
+<decoder name="lift"><program_name>^lift</program_name></decoder>
+"""
+
+
+def rule(number: int, body: str, level: int = 7, more: str = "") -> str:
+    return (
+        f'<rule id="{number}" level="{level}" {more}>{body}<description>rule {number}</description></rule>\n'
+    )
+
+
+def rule_file(*rules: str) -> bytes:
+    return f'<group name="test,">\n{"".join(rules)}</group>'.encode()
+
+
+RULES = rule_file(
+    rule(1, "<category>syslog</category>", 0, 'noalert="1"'),
+    rule(10, "<decoded_as>door</decoded_as>", 0),
+    rule(11, "<if_sid>10</if_sid><match>refused</match>", 5),
+)
+RULESET = Source(
+    decoders=(SourceFile(path="etc/decoders/door.xml", text=DECODERS),),
+    rules=(SourceFile(path="etc/rules/door.xml", text=RULES),),
+)
+ROOT_RULE = rule(100, "<if_sid>11</if_sid><user>root</user>")
+BURST_RULE = rule(101, "<if_matched_sid>11</if_matched_sid><same_srcip/>", 10, 'frequency="3" timeframe="60"')
+
+
+def event(
+    after_s: float, text: str = "v1 refused root from 10.0.0.1", agent: int = 1, file: str = "/door"
+) -> Arrival:
+    location = f"[{agent:03}] (host-{agent}) any->{file}".encode()
+    return Arrival("1", location, f"Dec 10 06:55:46 gate door[1]: {text}".encode(), BEGIN + after_s)
+
+
+def remember(logs: Path, events: Iterable[Arrival]) -> None:
+    """Analyze the events with RULESET, and write them into the history of a node."""
+    analyzer = Analyzer(compile_program(RULESET), host_name=b"m")
+    logs.mkdir(parents=True, exist_ok=True)
+    spool(
+        logs,
+        [
+            (each, verdict)
+            for each in sorted(events, key=lambda each: each.at)
+            if (verdict := analyzer.analyze(each))
+        ],
+    )
+
+
+def process_order(logs: Path, order: JobOrder) -> ProcessOrder:
+    return ProcessOrder(order=order, ruleset=RULESET, logs=str(logs), host_name="m", memory_bytes=1 << 26)
+
+
+def order_of(task: JobTask, *nodes: str) -> JobOrder:
+    kind, about = describe_task(task)
+    header = JobHeader(
+        id="0" * 16,
+        kind=kind,
+        about=about,
+        period=PERIOD,
+        group="",
+        max_alerts_per_day=2,
+        started_at=PERIOD.until,
+        started_by="ana",
+        nodes=nodes,
+    )
+    return JobOrder(header=header, task=task, agents=None)
+
+
+def finished(folder: Path, task: JobTask, **events: Iterable[Arrival]) -> JobStatus:
+    """Return the status of a job over the events of each node, which runs in this process."""
+    order, nodes, reports = order_of(task, *events), {}, dict[str, bytes]()
+    for node, arrivals in events.items():
+        remember(folder / node, arrivals)
+        nodes[node], report = HistoryJob(process_order(folder / node, order), lambda _: None).run()
+        reports |= {node: report} if report else {}
+    return final_status(order.header, nodes, reports, {f"00{each}": f"host-{each}" for each in range(1, 9)})
+
+
+def hourly(hours: Iterable[int], **more: Any) -> list[Arrival]:
+    return [event(hour * 3_600 + 1, **more) for hour in hours]

@@ -1,0 +1,134 @@
+"""Jobs on two nodes with an engine in memory: large orders, stops, limits, and nodes or processes that fail."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from garrison.coordination.dispatcher import Dispatcher
+from garrison.coordination.lease import Lease
+from garrison.core.clock import SystemClock
+from garrison.core.entropy import SystemEntropy
+from garrison.core.errors import Refused
+from garrison.core.tasks import Stop
+from garrison.history.rehearsal import cluster_jobs, node_jobs
+from garrison.history.rehearsal.hunt import HuntResult
+from garrison.history.rehearsal.orders import HuntTask, JobRequest, JobTask, QuietTask
+from garrison.history.rehearsal.rpc import (
+    PIECE_BYTES,
+    JobPiece,
+    JobStatus,
+    SendRequestPiece,
+    ShowJob,
+    StartJob,
+    pieces_of,
+)
+from garrison.registry.model import Agent
+from tests.history.rehearsal.past import PERIOD, event, process_order, remember
+from tests.support.memory_fabric import Hub
+
+AGENT = Agent(id="001", name="host-1", ip="any", key="k" * 64, groups=("web",), added_at=0.0)
+
+
+def on_nodes(folder: Path, work: Callable[[Hub, Dispatcher, Dispatcher], Awaitable[None]]) -> None:
+    async def run() -> None:
+        hub, clock, stop, nodes = Hub(), SystemClock(), Stop(), []
+        async with asyncio.TaskGroup() as tasks:
+            for names in ("ab", "ba"):
+                link = hub.link(names[0])
+                node = Dispatcher(link, Lease(link, clock, names, is_candidate=False), clock)
+                jobs = node_jobs.NodeJobs(partial(process_order, folder / names[0]), clock)
+                node.add(
+                    jobs,
+                    cluster_jobs.ClusterJobs(
+                        jobs, node, clock, SystemEntropy(), nodes=partial(list, names), agents=lambda: [AGENT]
+                    ),
+                )
+                tasks.create_task(jobs.run(stop))
+                nodes.append(node)
+            await work(hub, *nodes)
+            stop.set()
+
+    asyncio.run(run())
+
+
+async def start(node: Dispatcher, task: JobTask | None = None, group: str = "") -> str:
+    pieces = pieces_of(JobRequest(task=task or QuietTask(), period=PERIOD, group=group))
+    for piece in pieces:
+        await node.run(SendRequestPiece(piece))
+    return (await node.run(StartJob(pieces[0].upload))).id
+
+
+async def end(node: Dispatcher, job: str, *, stop: bool = False) -> JobStatus:
+    async with asyncio.timeout(280):
+        while (status := await node.run(ShowJob(job, stop))).state == "running":  # noqa: ASYNC110  tools poll too
+            await asyncio.sleep(0.05)
+    return status
+
+
+@pytest.mark.timeout(300)
+def test_a_large_order_and_report_travel_in_pieces_and_any_node_shows_them(tmp_path: Path) -> None:
+    names = tuple(f"n{number}.{'x' * 60}.{'y' * 60}.example" for number in range(2_100))
+    remember(tmp_path / "a", [event(1, name) for name in names[:600]])
+    remember(tmp_path / "b", [event(1, names[-1]), event(2, names[-2], agent=2)])
+
+    async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
+        status = await end(b, await start(a, HuntTask(indicators=names), "web"))
+        assert status.state == "done" and status.nodes["a"].report_bytes > PIECE_BYTES
+        assert isinstance(status.result, HuntResult)
+        assert {each.indicator for each in status.result.sightings} == {*names[:600], names[-1]}
+
+    on_nodes(tmp_path, work)
+
+
+def test_open_jobs_are_limited_and_can_be_stopped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(node_jobs, "COMMAND", ("sleep", "300"))
+
+    async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
+        jobs = [await start(a) for _ in range(node_jobs.MAX_OPEN)]
+        with pytest.raises(Refused, match="not finished yet"):
+            await start(b)
+        assert (await a.run(ShowJob(jobs[-1]))).nodes["b"].state == "waiting"
+        for job in reversed(jobs):
+            assert [each.state for each in (await end(b, job, stop=True)).nodes.values()] == ["stopped"] * 2
+        await start(b)  # ends with its node
+
+    on_nodes(tmp_path, work)
+
+
+def test_a_lost_node_and_a_dead_process_are_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(node_jobs, "COMMAND", ("false",))
+
+    async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
+        job = await start(a)
+        hub.cut("b")
+        assert not (await a.run(ShowJob(job))).nodes["b"].is_over, "a short absence is no failure"
+        monkeypatch.setattr(cluster_jobs, "MAX_SILENCE_S", 0.0)
+        status = await end(a, job)
+        assert status.state == status.nodes["b"].state == "failed"
+        assert "ended with status 1" in status.nodes["a"].notes[0]
+        for _ in range(node_jobs.MAX_KEPT):
+            await end(a, await start(a))
+        with pytest.raises(Refused, match="too old"):
+            await a.run(ShowJob(job))
+
+    on_nodes(tmp_path, work)
+
+
+def test_wrong_requests_are_refused(tmp_path: Path) -> None:
+    async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
+        with pytest.raises(Refused, match="No agent is in the group 'db'"):
+            await start(a, group="db")
+        await a.run(
+            SendRequestPiece(JobPiece("0" * 16, 0, b'{"task":{"type":"rehearsal","files":{"../x":""}}}'))
+        )
+        with pytest.raises(Refused, match="is not in etc/rules"):
+            await a.run(StartJob("0" * 16))
+        with pytest.raises(Refused, match="does not continue"):
+            await a.run(SendRequestPiece(JobPiece("0" * 16, 1 << 40, b"x")))
+
+    on_nodes(tmp_path, work)

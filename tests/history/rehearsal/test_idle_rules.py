@@ -1,0 +1,41 @@
+"""Rules that cannot fire, and rules that only seem so."""
+
+from __future__ import annotations
+
+import pytest
+
+from garrison.analysis.compile import compile_program
+from garrison.analysis.source import with_files
+from garrison.history.rehearsal.idle_rules import idle_rules, rule_positions
+from tests.history.rehearsal.past import LOCAL, ROOT_RULE, RULESET, rule, rule_file
+
+CHILD = rule(101, "<if_sid>100</if_sid>")
+JSON = b'<decoder name="any"><prematch>^{</prematch><plugin_decoder>JSON_Decoder</plugin_decoder></decoder>'
+
+
+@pytest.mark.parametrize(
+    ("rules", "expected"),
+    [
+        (ROOT_RULE, []),
+        (
+            rule(100, '<if_sid>11</if_sid><alias name="url">srcip</alias>', 0, 'noalert="1"')
+            + rule(101, "<if_sid>100</if_sid><url>/</url>"),
+            [],
+        ),
+        (ROOT_RULE + CHILD, [("parent", 100, "", (101,))]),
+        (ROOT_RULE + rule(101, "<if_sid>100, 11</if_sid>"), []),
+        (
+            rule(100, '<if_sid>11</if_sid><field name="badge">1</field>') + CHILD,
+            [("field", 100, "badge", (100, 101))],
+        ),
+        (rule(100, "<if_sid>11</if_sid><url>/</url>"), [("field", 100, "url", (100,))]),
+        (rule(100, "<if_sid>11</if_sid><dstip>10.0.0.1</dstip>"), [("field", 100, "dstip", (100,))]),
+        (rule(100, '<decoded_as>any</decoded_as><field name="badge">1</field>'), []),
+        (rule(100, "<decoded_as>lift</decoded_as>", 0, 'noalert="1"') + CHILD, [("parent", 100, "", (101,))]),
+        (rule(100, "<decoded_as>door</decoded_as>", 0, 'noalert="1"') + CHILD, []),
+    ],
+)
+def test_a_rule_is_idle_only_if_all_its_paths_are_blocked(rules: str, expected: list[object]) -> None:
+    program = compile_program(with_files(RULESET, {LOCAL: rule_file(rules), "etc/decoders/json.xml": JSON}))
+    found = idle_rules(rule_positions(program), matched={11}, decoders={"door"})
+    assert [(each.reason, each.cause, each.field, each.rules) for each in found] == expected

@@ -1,0 +1,46 @@
+"""Lists of indicators, and their search as whole words."""
+
+from __future__ import annotations
+
+import pytest
+
+from garrison.core.errors import RuleError
+from garrison.history.rehearsal.indicators import IndicatorSearch, read_indicators
+
+MD5 = "44d88612fea8a8f36de82e1278abb02f"
+LIST = f'# a feed\r\n10.0.0.1\r\n\n198.51.100.9/24 scanners\n"Evil[.]example",x\n2001:DB8:0::1\n{MD5.upper()}\n10.0.0.1/32'
+
+
+def test_a_list_is_read_into_normal_forms() -> None:
+    assert read_indicators(LIST, "x") == ("10.0.0.1", "198.51.100.0/24", "evil.example", "2001:db8::1", MD5)
+
+
+def test_every_wrong_line_is_named() -> None:
+    with pytest.raises(RuleError, match="only the host") as raised:
+        read_indicators("10.0.0.256\na.example\nhttp://a.example/x\nabc123\nfe80::1%eth0", "x")
+    assert [fault.line for fault in raised.value.faults] == [1, 3, 4, 5]
+    with pytest.raises(RuleError, match="0 indicators"):
+        read_indicators("# nothing", "x")
+
+
+@pytest.mark.parametrize(
+    ("log", "expected"),
+    [
+        ("from 10.0.0.1.", "10.0.0.1"),
+        ("::ffff:10.0.0.1:22", "10.0.0.1"),
+        ("10.0.0.1.443 > x", "10.0.0.1"),
+        ("wget%2010.0.0.1", "10.0.0.1"),
+        ("10.0.0.15 110.0.0.1 1.10.0.0.1 198.51.101.1", ""),
+        ("SRC=198.51.100.200", "198.51.100.0/24"),
+        ("[2001:0DB8:0:0:0:0:0:1]:22", "2001:db8::1"),
+        ("outside:2001:db8::1/22", "2001:db8::1"),
+        ("2001:db8::1:2 2001:db8::10", ""),
+        ("https://WWW.EVIL.example./x", "evil.example"),
+        (r'"a\nevil.example"', "evil.example"),
+        ("notevil.example evil.example.org not-evil.example", ""),
+        (f"MD5={MD5.upper()},", MD5),
+        (f"{MD5}00", ""),
+    ],
+)
+def test_indicators_match_whole_words(log: str, expected: str) -> None:
+    assert IndicatorSearch(read_indicators(LIST, "x")).find(log.encode()) == set(expected.split())

@@ -1,0 +1,68 @@
+"""The console's pages of jobs, through the real API, with results of the real engine."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+from pathlib import Path
+from typing import Any
+
+from garrison.core.rpc import decode
+from garrison.history.rehearsal.orders import JobRequest, QuietTask, RehearsalTask
+from garrison.history.rehearsal.period import DAY_S
+from garrison.history.rehearsal.rpc import JobProgress
+from garrison.history.rehearsal.status import running_status
+from tests.history.rehearsal.past import LOCAL, ROOT_RULE, finished, hourly, rule_file
+from tests.support.console.pages import console
+
+EDITOR = "/rules/files/rules/local.xml"
+
+
+def test_the_editor_starts_a_rehearsal_and_its_page_shows_progress_and_result(tmp_path: Path) -> None:
+    task = RehearsalTask(files={LOCAL: rule_file(ROOT_RULE)})
+    status = finished(tmp_path, task, a=hourly([1, 2, 50], text="v1 refused <script> root from x"))
+    requests = []
+
+    def store(given: Any) -> dict[str, str]:
+        requests.append(decode(base64.b64decode(given["piece"]["data"]), JobRequest))
+        return {}
+
+    async def run() -> None:
+        async with console(tmp_path) as lab:
+            answers = lab.node.cluster.answers
+            answers |= {"job_request_piece": store, "job_start": status.job, "job_list": [status.job]}
+            answers["job_show"] = running_status(
+                status.job, {"a": JobProgress(state="running", events=1, total=3)}
+            )
+            assert f'formaction="{EDITOR}/rehearse' in await lab.get(EDITOR)
+            path = await lab.post(f"{EDITOR}/rehearse", text=rule_file(ROOT_RULE).decode(), since="24h")
+            assert [(each.task, each.period.until - each.period.since) for each in requests] == [
+                (task, DAY_S)
+            ]
+            assert "1 of 3 events" in await lab.get(path) and path in await lab.get("/rules/rehearsals")
+            answers["job_show"] = status
+            assert await lab.post(f"/jobs/{status.job.id}/stop") == path
+            page = await lab.get(path)
+            assert (
+                "for the first time" in page and "0 0 0 → 2 0 1" in page and "refused &lt;script&gt;" in page
+            )
+            assert "data-refresh" not in page
+
+    asyncio.run(run())
+
+
+def test_the_page_of_silence_shows_the_newest_check(tmp_path: Path) -> None:
+    events = hourly(range(40), file="/<b>") + hourly(range(40, 72), text="v2")
+    status = finished(tmp_path, QuietTask(), a=events)
+
+    async def run() -> None:
+        async with console(tmp_path) as lab:
+            answers = lab.node.cluster.answers
+            answers |= {"job_request_piece": {}, "job_start": status.job, "job_list": [], "job_show": status}
+            assert "Silent sources:" not in await lab.get("/quiet")
+            answers["job_list"] = [status.job]
+            page = await lab.get(await lab.post("/quiet"))
+            assert "host-1</a> /&lt;b&gt;" in page and "It has matched no line of door since" in page
+            await lab.get(f"/rules/rehearsals/{status.job.id}", 404)
+
+    asyncio.run(run())

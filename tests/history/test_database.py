@@ -1,0 +1,17 @@
+"""The file through which lines reach the engine."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from garrison.history.database import HistoryEngine
+
+
+def test_a_python_without_files_in_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr("os.memfd_create", raising=False)
+    with closing(HistoryEngine(tmp_path)) as engine:
+        engine.add(b'{"level":5}')
+        assert engine.duck.execute("FROM read_ndjson(?)", [engine.lines_path]).fetchall() == [(5,)]

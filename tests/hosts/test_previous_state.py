@@ -1,0 +1,43 @@
+"""The analysis of each node knows the results and findings that an agent sent to other nodes."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+from garrison.analysis.memory import FirstSeenLines
+from garrison.analysis.memory_table import MemoryTable
+from garrison.analysis.modules.assessment_results import Results
+from garrison.hosts.previous_state import StoredStates
+from garrison.hosts.tables import ROOTCHECK, SCA_CHECKS
+from tests.hosts.lab import START, HostLab
+
+STORED_AFTER = timedelta(milliseconds=1)
+
+
+def test_results_follow_an_agent_there_and_back(lab: HostLab) -> None:
+    a, b, former = (
+        Results(FirstSeenLines(MemoryTable())),
+        Results(FirstSeenLines(MemoryTable())),
+        StoredStates(lab.path),
+    )
+    steps = [
+        (a, "passed", True, (True, None)),
+        (b, "passed", True, (False, "passed")),
+        (b, "failed", True, (True, "passed")),
+        (a, "passed", False, (True, "failed")),  # the engine is away from here on
+        (a, "failed", False, (True, "passed")),
+    ]
+    for hours, (node, result, is_stored, expected) in enumerate(steps):
+        at = START + timedelta(hours=hours)
+        if is_stored:  # even before its analysis
+            lab.put(1, SCA_CHECKS, at + STORED_AFTER, policy_id="p", id=7, result=result)
+        node.recall(former, b"001", "p", at.timestamp())
+        assert node.check(b"001", "p", "7", result, "1") == expected
+
+
+def test_a_finding_is_known_only_after_its_own_event(lab: HostLab) -> None:
+    lab.put(1, ROOTCHECK, START + STORED_AFTER, log="x")
+    former, at = StoredStates(lab.path), START.timestamp()
+    assert former.has_finding(b"001", b"x", at + 1)
+    assert not former.has_finding(b"001", b"x", at) and not former.has_finding(b"002", b"x", at + 1)
+    assert not StoredStates(lab.path.with_name("absent")).has_finding(b"001", b"x", at + 1)

@@ -1,0 +1,120 @@
+"""Rows now and before, changes, the feed, shared contents, removal and retention."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from garrison.core.errors import StoreError
+from garrison.hosts.reader import read_hosts
+from garrison.hosts.schema import moment_of, time_of
+from garrison.hosts.store.upkeep_store import PRUNE_STEPS, open_store
+from garrison.hosts.tables import FILES, PACKAGES, PROCESSES, TABLES
+from tests.hosts.lab import START, HostLab
+
+
+def day(number: float) -> datetime:
+    return START + timedelta(days=number)
+
+
+@pytest.fixture
+def lab(tmp_path: Path) -> Iterator[HostLab]:
+    """Two equal hosts. Host 1 upgrades a package on day 2 and changes a file on day 4."""
+    with HostLab(tmp_path) as lab:
+        for agent in (1, 2):
+            lab.put(agent, PACKAGES, name="xz", version="5.6.1")
+            lab.put(agent, FILES, path="/etc/hosts", size=1, inode=str(agent))
+        lab.put(1, PACKAGES, day(2), name="xz", version="5.6.2")
+        lab.delete(1, PACKAGES, name="xz", version="5.6.1")
+        lab.put(1, FILES, day(4), path="/etc/hosts", size=2, inode="1")
+        yield lab
+
+
+def test_rows_are_valid_from_their_moment_to_before_the_next(lab: HostLab) -> None:
+    with lab.read() as hosts:
+        for as_of, sizes in ((None, [2]), (moment_of(day(4)), [2]), (moment_of(day(4)) - 1, [1]), (5, [])):
+            assert [row.cells["size"] for row in hosts.rows(FILES, [1], as_of)] == sizes
+            ids = hosts.content_ids(FILES, 1, as_of)
+            assert [each.cells["size"] for each in hosts.contents(FILES, ids)] == sizes
+        first, second = hosts.versions(FILES, 1, path="/etc/hosts")
+        assert (first.until, time_of(second.since), second.changes) == (second.since, day(4), 2)
+        assert list(hosts.rows(FILES, [])) == []
+
+
+def test_equal_rows_have_one_content_that_leads_to_their_hosts(lab: HostLab) -> None:
+    with lab.read() as hosts:
+        for table, (old,) in (
+            (PACKAGES, hosts.contents(PACKAGES, version="5.6.1")),
+            (FILES, hosts.contents(FILES, size=1)),
+        ):
+            assert (old.held, [each.agent for each in hosts.holders(table, [old.id])]) == (1, [2])
+            assert sorted(each.agent for each in hosts.holders(table, [old.id], as_of=moment_of(day(1)))) == [
+                1,
+                2,
+            ]
+
+
+def test_changes_pair_the_versions_of_a_row(lab: HostLab) -> None:
+    with lab.read() as hosts:
+        added, deleted = hosts.changes(PACKAGES, None, moment_of(day(1)))
+        assert (added.before, deleted.after) == (None, None)
+        (changed,) = hosts.changes(FILES, [1, 2], moment_of(day(1)))
+        assert [changed.before, changed.after] == hosts.versions(FILES, 1)
+        assert [each.before for each in hosts.changes(FILES, [1], 0, moment_of(day(3)))] == [None]
+
+
+def test_the_feed_skips_gauges_and_lists_removed_agents(lab: HostLab) -> None:
+    lab.put(1, PROCESSES, pid="1", name="init", utime=1)
+    cursor = lab.writer.position.moment
+    lab.put(1, PROCESSES, pid="1", name="init", utime=2)
+    lab.apply(erased=[2])
+    assert lab.column(1, PROCESSES, "utime") == [2]
+    with lab.read() as hosts:
+        fed = hosts.changed_tables(TABLES.values(), cursor)
+        assert {(each.agent, each.table, each.rows) for each in fed} == {(2, PACKAGES, 0), (2, FILES, 0)}
+        assert hosts.changed_tables(TABLES.values(), hosts.moment) == []
+        assert hosts.versions(PACKAGES, 2) == []
+
+
+def test_retention_deletes_former_rows_with_their_contents_and_keys(lab: HostLab) -> None:
+    lab.apply(erased=[2])
+    for step in PRUNE_STEPS:
+        lab.apply(pruned=step, kept_since=moment_of(day(3)))
+    with lab.read() as hosts:
+        assert [each.cells["version"] for each in hosts.contents(PACKAGES)] == ["5.6.2"]
+        assert (len(hosts.versions(FILES, 1)), time_of(hosts.kept_since)) == (2, day(3))
+        assert hosts.db.execute("SELECT count(*) FROM row_keys").fetchone() == (2,)
+    lab.put(3, PACKAGES, name="xz", version="5.6.1")
+    assert lab.column(3, PACKAGES, "version") == ["5.6.1"]
+
+
+def test_a_cleared_table_keeps_its_history(lab: HostLab) -> None:
+    lab.apply(cleared=[(1, "files")])
+    with lab.read() as hosts:
+        assert (hosts.facts(FILES, 1).rows, len(hosts.versions(FILES, 1))) == (0, 2)
+
+
+def test_absent_damaged_and_newer_files(lab: HostLab, tmp_path: Path) -> None:
+    with read_hosts(tmp_path / "other") as hosts:
+        assert list(hosts.rows(PACKAGES)) == []
+    (tmp_path / "other").write_bytes(b"x" * 5000)
+    with (
+        pytest.raises(StoreError, match=r"other: it is damaged.*not a database"),
+        read_hosts(tmp_path / "other"),
+    ):
+        pass
+    lab.db.execute("PRAGMA user_version = 2")
+    with pytest.raises(StoreError, match="it has format 2"):
+        open_store(lab.path)
+
+
+def test_retention_keeps_the_keys_of_rows_that_share_a_content(lab: HostLab) -> None:
+    for pid in ("7", "8"):
+        lab.put(3, PROCESSES, pid=pid, name="nginx")
+    for step in PRUNE_STEPS:
+        lab.apply(pruned=step, kept_since=moment_of(day(3)))
+    with lab.read() as hosts:
+        assert sorted(row.key for row in hosts.rows(PROCESSES, [3])) == ["7", "8"]

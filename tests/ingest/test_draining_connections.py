@@ -1,0 +1,246 @@
+"""Agents are moved in order and in time, and their data is not lost."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from garrison.core.tasks import Stop, start
+from garrison.ingest.admission import MOVED, SHUT
+from garrison.ingest.draining_connections import (
+    CLOSE_AFTER_S,
+    CLOSE_AT_LAST_S,
+    HALF_CLOSE_AFTER_S,
+    DepartureStep,
+    DrainingConnections,
+    RedirectedAgents,
+)
+from garrison.wire import control
+from tests.ingest.lab import DB, WEB, Node, UdpAgent, running, scene
+from tests.ingest.test_hand_over import BOTH, is_open
+from tests.support.peers.stock_agent import StockAgent
+from tests.support.wait import until
+
+
+def test_the_steps_of_a_connection() -> None:
+    draining_connections: DrainingConnections[str] = DrainingConnections()
+    assert draining_connections.ask("a", 0) and not draining_connections.ask("a", 1), (
+        "the agent is asked once"
+    )
+    assert draining_connections.due(HALF_CLOSE_AFTER_S - 0.1, lambda peer: False) == []
+    assert draining_connections.due(HALF_CLOSE_AFTER_S, lambda peer: False) == [
+        ("a", DepartureStep.HALF_CLOSE)
+    ]
+    assert draining_connections.due(CLOSE_AFTER_S - 0.1, lambda peer: False) == []
+    assert draining_connections.due(CLOSE_AFTER_S, lambda peer: True) == []
+    assert draining_connections.due(CLOSE_AT_LAST_S, lambda peer: True) == [("a", DepartureStep.CLOSE)]
+    assert "a" not in draining_connections and len(draining_connections) == 0
+    draining_connections.ask("b", 100)
+    draining_connections.leave("b")
+    assert draining_connections.due(1000, lambda peer: False) == []
+
+
+@given(st.lists(st.tuples(st.sampled_from("abc"), st.integers(0, 100), st.integers(0, 100))))
+def test_who_is_turned_away_is_so_until_the_time_and_not_after(calls: list[tuple[str, int, int]]) -> None:
+    turned, model, now = RedirectedAgents(), dict[str, int](), 0
+    for identity, later, span in calls:
+        now += later
+        turned.turn_away(identity, now + span)
+        model[identity] = now + span
+        for each, end in model.items():
+            assert turned.holds(each, now) == (now < end)
+        turned.forget_old(now)
+        assert len(turned) == sum(now < end for end in model.values())
+
+
+def test_the_memory_of_the_turned_away_is_bounded() -> None:
+    turned = RedirectedAgents(maximum=2)
+    for identity in ("1", "2", "3"):
+        turned.turn_away(identity, 10)
+    assert [turned.holds(identity, 0) for identity in ("1", "2", "3")] == [False, True, True]
+
+
+def test_an_agent_is_moved_and_others_stay(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(logging.INFO)
+
+    async def play() -> None:
+        async with running(Node(tmp_path)) as node:
+            agent, other = await StockAgent(WEB).connect(node.port), await StockAgent(DB).connect(node.port)
+            await agent.hello()
+            await other.hello()
+            assert node.server.move(WEB.id, 60)
+            assert await agent.receive() == control.FORCE_RECONNECT
+            agent.send(*[f"1:a:{number}".encode() for number in range(500)])
+            agent.close()
+            await until(lambda: len(node.events) == 500)
+            await until(lambda: node.server.connected() == 1)
+            assert node.lost == [], "a moved agent is not reported as lost"
+            again = await StockAgent(WEB).connect(node.port)
+            assert await again.hello() == control.encode_err(MOVED)
+            assert await again.receive() == b"", (
+                "an agent before 4.6 does not know the message, and sees the end of the stream"
+            )
+            assert "Agent 'web01' (001) is sent to another node" in caplog.text
+            other.keepalive()
+            assert await other.receive() == control.ACK
+            await node.clock.advance(61)
+            back = await StockAgent(WEB).connect(node.port)
+            assert await back.hello() == control.ACK
+            assert not node.server.move("999", 60), "no agent with this id is connected"
+
+    scene(play())
+
+
+def test_an_old_agent_sees_the_end_of_the_stream_and_what_it_sent_is_read(tmp_path: Path) -> None:
+    """An agent before 4.3 does not know force_reconnect. Its data that is in transit at the half-close is not lost."""
+
+    async def play() -> None:
+        async with running(Node(tmp_path)) as node:
+            agent = await StockAgent(WEB).connect(node.port)
+            await agent.hello()
+            assert node.server.move(WEB.id, 60)
+            assert node.server.move(WEB.id, 60), "a repeated call changes nothing"
+            assert await agent.receive() == control.FORCE_RECONNECT
+            await node.clock.advance(HALF_CLOSE_AFTER_S + 1)
+            assert await agent.receive() == b""
+            agent.send(*[f"1:a:{number}".encode() for number in range(500)])
+            await until(lambda: len(node.events) == 500)
+            assert not await node.server.order(WEB.id, control.SYSCHECK_RESTART)
+            agent.keepalive()
+            await until(lambda: ("keepalive", WEB.id, True) in node.statuses)
+            agent.close()
+            await until(lambda: node.server.connected() == 0)
+
+    scene(play())
+
+
+def test_the_old_connection_of_an_agent_that_has_gone_holds_no_place(tmp_path: Path) -> None:
+    async def play() -> None:
+        async with running(Node(tmp_path)) as node:
+            old = await StockAgent(WEB).connect(node.port)
+            await old.hello()
+            assert not await node.server.let_go(WEB.id)
+            await old.answer()
+            node.server.move(WEB.id, 0)
+            new = await StockAgent(WEB).connect(node.port)
+            assert await new.hello() == control.ACK
+            assert not await node.server.let_go(WEB.id), "the new connection is fresh"
+            await new.answer()
+            before = list(node.statuses)
+            old.keepalive()
+            old.send(b"1:a:still under way")
+            await until(lambda: [event.text for event in node.events] == [b"still under way"])
+            assert node.statuses == before, "messages of the old connection do not change the status"
+            await node.clock.advance(CLOSE_AFTER_S + 1)
+            assert await old.receive() == control.FORCE_RECONNECT
+            assert await old.receive() == control.ACK and await old.receive() == b""
+            new.keepalive()
+            assert await new.receive() == control.ACK and node.server.connected() == 1
+            node.server.move(WEB.id, 60)
+            assert await node.server.let_go(WEB.id), "another node may serve it at once"
+
+    scene(play())
+
+
+def test_a_peer_that_minds_nothing_is_closed(tmp_path: Path) -> None:
+    async def play() -> None:
+        async with running(Node(tmp_path)) as node:
+            agent = await StockAgent(WEB).connect(node.port)
+            await agent.hello()
+            node.server.move(WEB.id, 60)
+            await node.clock.advance(CLOSE_AFTER_S - 1)
+            assert node.server.connected() == 1
+            await node.clock.advance(2)
+            await until(lambda: node.server.connected() == 0)
+
+    scene(play())
+
+
+def test_events_that_wait_for_room_are_read_before_the_end(tmp_path: Path) -> None:
+    async def play() -> None:
+        async with running(Node(tmp_path)) as node:
+            agent = await StockAgent(WEB).connect(node.port)
+            await agent.hello()
+            node.free.clear()
+            agent.send(*[f"1:a:{number}".encode() for number in range(1000)])
+            await until(lambda: node.events)
+            node.server.move(WEB.id, 60)
+            await node.clock.advance(5)
+            node.free.set()
+            await until(lambda: len(node.events) == 1000)
+
+    scene(play())
+
+
+def test_a_node_that_is_shut_to_newcomers_keeps_its_agents(tmp_path: Path) -> None:
+    async def play() -> None:
+        async with running(Node(tmp_path, protocols=BOTH)) as node:
+            agent = await StockAgent(WEB).connect(node.port)
+            await agent.hello()
+            here = UdpAgent(DB, node.port)
+            here.send(control.encode_startup("v4.14.7"))
+            assert await here.receive() == control.ACK
+            node.server.refuse_new_agents("drained")
+            node.server.refuse_new_agents("drained")
+            assert not is_open(node.port)
+            agent.keepalive()
+            assert await agent.receive() == control.ACK
+            here.send(b"1:a:by datagram")
+            await until(lambda: [event.text for event in node.events] == [b"by datagram"])
+            new = UdpAgent(DB, node.port)
+            new.send(control.encode_startup("v4.14.7"))
+            assert await new.receive() == control.encode_err(SHUT)
+            assert node.server.move(DB.id, 0)
+            assert await here.receive() == control.FORCE_RECONNECT
+            await node.clock.advance(CLOSE_AFTER_S + 1)
+            assert node.server.connected() == 1
+            node.server.take_agents("drained")
+            await node.clock.advance(1.5)
+            await until(lambda: is_open(node.port))
+            new.send(control.encode_startup("v4.14.7"))
+            assert await new.receive() == control.ACK
+            here.close()
+            new.close()
+
+    scene(play())
+
+
+def test_a_node_that_starts_shut_does_not_listen(tmp_path: Path) -> None:
+    async def play() -> None:
+        node = Node(tmp_path)
+        node.server.refuse_new_agents("drained")
+        stop = Stop()
+        task = start(node.server.run(stop), name="server")
+        await node.clock.advance(3)
+        assert not is_open(node.port)
+        node.server.take_agents("drained")
+        await node.clock.advance(1.5)
+        await until(lambda: is_open(node.port))
+        stop.set()
+        await asyncio.wait_for(task, 60)
+
+    scene(play())
+
+
+def test_a_later_session_on_another_node_ends_the_one_here_and_what_came_on_it_is_read(
+    tmp_path: Path,
+) -> None:
+    async def play() -> None:
+        async with running(Node(tmp_path)) as node:
+            agent = await StockAgent(WEB).connect(node.port)
+            await agent.hello()
+            node.server.served_elsewhere(WEB.id, "m2")
+            assert node.server.connected() == 0 and await node.server.let_go(WEB.id)
+            agent.send(b"1:a:sent before the end was seen")
+            await until(lambda: [event.text for event in node.events] == [b"sent before the end was seen"])
+            assert await agent.receive() == b""
+            node.server.served_elsewhere("999", "m2")
+            again = await StockAgent(WEB).connect(node.port)
+            assert await again.hello() == control.ACK
+
+    scene(play())

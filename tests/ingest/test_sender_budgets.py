@@ -1,0 +1,125 @@
+"""A sender over its budget waits alone, loses nothing over TCP, and is named."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+from garrison.cluster.status.losses import RecentLosses
+from garrison.config.model import EpsLimit, InternalOptions
+from garrison.config.parse import parse_manager
+from garrison.core.tasks import Stop, start
+from garrison.ingest.sender_budgets import BURST_S, SHOWN_FOR_S, node_budget
+from garrison.ingest.syslog_server import SyslogServer
+from garrison.wire import control
+from tests.ingest.lab import DB, WEB, Node, running, scene
+from tests.ingest.test_syslog_server import Sink, config, datagram, sender
+from tests.ingest.test_wal import journal_in, left
+from tests.support.clock import FakeClock
+from tests.support.peers.stock_agent import StockAgent
+from tests.support.wait import until
+
+LONG = b"1:log:" + b"a" * 50_000
+OPTIONS = InternalOptions(garrison_admit_per_s=0, garrison_agent_kb_per_s=100)
+BURST = int(BURST_S * (100 << 10) / len(LONG))
+
+
+async def advance_until(node: Node, count: int) -> float:
+    """Return the seconds on the node's clock until it has this many events."""
+    began = node.clock.monotonic()
+
+    async def is_done() -> bool:
+        await node.clock.advance(1)
+        node.write()
+        return node.count >= count
+
+    await until(is_done)
+    return node.clock.monotonic() - began
+
+
+def test_long_compressible_lines_slow_down_their_agent_alone(tmp_path: Path) -> None:
+    async def play() -> None:
+        async with running(Node(tmp_path, OPTIONS, journal)) as node:
+            web, db = [await StockAgent(agent).connect(node.port) for agent in (WEB, DB)]
+            assert await web.hello() == await db.hello() == control.ACK
+            web.send(*[LONG] * 200)
+            await until(lambda: node.server.report().problems)
+            db.send(b"1:log:ordinary")
+            await until(lambda: node.events[-1].text == b"ordinary")
+            assert BURST <= node.count <= BURST + 10
+            assert "it slows down agent 001 (web01)" in node.server.report().problems[0]
+            await until(lambda: node.write() or journal.unreleased_bytes == 0)
+            assert len(left(tmp_path)) == 200 - (node.count - 2), (
+                "the waiting lines are kept apart from the others"
+            )
+            assert await advance_until(node, 202) >= (200 - BURST - 10) * len(LONG) / (100 << 10)
+            alerts = [event.text for event in node.events if event.location == b"wazuh-remoted"]
+            assert alerts == [b"ossec: Sender over budget: 'agent 001 (web01)'."]
+            await until(lambda: node.write() or not left(tmp_path))
+            await node.clock.advance(SHOWN_FOR_S + 10)
+            assert not node.server.report().problems and node.server.report().waits
+            web.close()
+            db.close()
+
+    journal = journal_in(tmp_path)
+    scene(play())
+
+
+def test_a_node_that_ends_takes_the_waiting_lines(tmp_path: Path) -> None:
+    async def play() -> None:
+        async with running(Node(tmp_path, OPTIONS)) as node:
+            web = await StockAgent(WEB).connect(node.port)
+            await web.hello()
+            web.send(*[LONG] * 100)
+            await until(lambda: node.server.report().problems)
+            web.close()
+        assert node.count == 101
+
+    scene(play())
+
+
+def test_the_limit_of_a_stock_configuration_slows_down_all_agents(tmp_path: Path) -> None:
+    limits = "<limits><eps><maximum>50</maximum><timeframe>4</timeframe></eps></limits>"
+    parsed = parse_manager(f"<ossec_config><global>{limits}</global></ossec_config>")
+    assert parsed.config.global_.eps == EpsLimit(maximum=50, timeframe_s=4) and not parsed.warnings
+
+    async def play() -> None:
+        async with running(Node(tmp_path, node_budget=node_budget(parsed.config.global_.eps))) as node:
+            agents = [await StockAgent(agent).connect(node.port) for agent in (WEB, DB)]
+            for agent in agents:
+                await agent.hello()
+                agent.send(*[b"1:log:line"] * 1000)
+            await until(lambda: node.server.report().waits == 2)
+            assert node.count <= 200 + 2 * 128 and "<limits><eps>" in node.server.report().problems[0]
+            assert await advance_until(node, 2000) >= (2000 - 200 - 2 * 128) / 50
+            assert node.count == 2000
+            for agent in agents:
+                agent.close()
+
+    scene(play())
+
+
+def test_syslog_over_budget_waits_over_tcp_and_is_counted_over_udp() -> None:
+    async def play() -> None:
+        clock, sink, settings, stop = FakeClock(), Sink(), config(), Stop()
+        server = SyslogServer(settings, InternalOptions(garrison_syslog_eps=1), sink, clock)
+        serving = start(server.run(stop), name="syslog")
+        await server.listening.wait()
+        writer = await sender("127.0.0.5", settings.port)
+        writer.write(b"<13>line\n" * 40 + b"<13>cut in")
+        await until(lambda: len(sink.lines) == 41)
+        assert sink.lines[-1] == ("127.0.0.5", b"ossec: Sender over budget: 'syslog sender 127.0.0.5'.")
+        writer.write(b" two\n")
+        datagram("127.0.0.5", settings.port, b"<13>dropped")
+        datagram("127.0.0.6", settings.port, b"<13>other")
+        await until(lambda: sink.lines[-1][1].endswith(b"other"))
+        await clock.advance(5)
+        assert len(sink.lines) == 42 and server.report().dropped["syslog_over_budget"] == 1
+        assert RecentLosses().problems(server.report().dropped, 0)[0].startswith("1 syslog messages over UDP")
+        await clock.advance(5.5)
+        await until(lambda: sink.lines[-1][1].endswith(b"cut in two"))
+        writer.close()
+        stop.set()
+        await serving
+
+    asyncio.run(play())

@@ -1,0 +1,302 @@
+"""Every alert arrives in order, whatever happens to the destination, the files or the node."""
+
+from __future__ import annotations
+
+import random
+import shutil
+from collections.abc import Sequence
+from datetime import timedelta
+from pathlib import Path
+
+import orjson
+import pytest
+
+from garrison.alerts.closing_store import close_days
+from garrison.alerts.rotation import ALERTS_JSON
+from garrison.config.home import Home
+from garrison.outputs import delivery
+from garrison.outputs.alert import OutgoingAlert
+from garrison.outputs.destination import BatchReceipt, BatchRefused, Destination, DestinationAway
+from tests.outputs.lab import NOW, OutputLab, alert, write_alerts
+
+TODAY, DAY = NOW.date(), timedelta(days=1)
+
+
+class Recorder(Destination):
+    """Takes `room` alerts, then raises `failure`. It refuses batches with an alert of level 0."""
+
+    def __init__(self, root: Path, room: int = 10_000) -> None:
+        self.root, self.room = root, room
+        self.failure: Exception = DestinationAway("full")
+        self.alerts: list[OutgoingAlert] = []
+
+    async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
+        if not (taken := batch[: self.room]):
+            raise self.failure
+        if not all(each.level for each in taken):
+            raise BatchRefused("no level")
+        self.room -= len(taken)
+        self.alerts += taken
+        return BatchReceipt(len(taken))
+
+    @property
+    def numbers(self) -> list[int]:
+        return [int(each.text("id")) for each in self.alerts]
+
+    def lab(self, options: str = "") -> OutputLab:
+        section = (
+            f"<output><type>webhook</type><hook_url>https://a/planted-token</hook_url>{options}</output>"
+        )
+        return OutputLab(self.root, section, lambda context: self)
+
+
+@pytest.fixture
+def peer(tmp_path: Path) -> Recorder:
+    return Recorder(tmp_path)
+
+
+@pytest.mark.parametrize(("start", "numbers"), [("end", [3]), ("beginning", [1, 2, 3])])
+def test_a_new_output_starts_where_it_is_told(peer: Recorder, start: str, numbers: list[int]) -> None:
+    write_alerts(Home(peer.root), TODAY - 40 * DAY, alert(1))
+    write_alerts(Home(peer.root), TODAY, alert(2))
+    with peer.lab(f"<start_at>{start}</start_at>") as lab:
+        lab.deliver(alert(3))
+    assert peer.numbers == numbers
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_outages_restarts_rotation_and_compression_lose_nothing(
+    peer: Recorder, seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(delivery, "READ_BYTES", 700)
+    chance, day, written, peer.max_batch = random.Random(seed), TODAY, 0, 4
+    for _ in range(5):
+        with peer.lab() as lab:
+            for _ in range(5):
+                day += DAY * chance.choice((0, 0, 1, 20))
+                count, peer.room = chance.randrange(9), chance.randrange(8)
+                write_alerts(lab.home, day, *map(alert, range(written, written + count)))
+                written += count
+                close_days(lab.home.logs, [ALERTS_JSON], day, sign=False, compress=chance.random() < 0.5)
+                lab.deliver()
+    peer.room = written
+    with peer.lab() as lab:
+        assert lab.deliver().state == "ok"
+    assert peer.numbers == list(range(written))
+    assert len({each.id for each in peer.alerts}) == written
+
+
+def test_a_clock_that_is_set_back_loses_nothing(peer: Recorder) -> None:
+    with peer.lab() as lab:
+        for number, days in enumerate((0, 400, 0, -1, 0, 1, -900, 1)):
+            write_alerts(lab.home, TODAY + days * DAY, alert(number))
+            lab.deliver()
+    assert peer.numbers == list(range(8))
+
+
+def test_an_outage_shows_its_lag_and_is_logged_once(peer: Recorder, caplog: pytest.LogCaptureFixture) -> None:
+    peer.room, peer.failure = 0, ValueError("no /planted-token\nhere")
+    with peer.lab() as lab:
+        for number in range(8):
+            status = lab.deliver(alert(number), after_s=10)
+        assert (status.state, status.failures, status.lag_s) == ("failing", 8, 80)
+        assert status.lag_bytes == lab.home.alerts_json.stat().st_size and 15 <= lab.wait_s <= 45
+        assert "no /*****" in status.problem and "\n" not in status.problem
+        assert len(caplog.records) == 1 and "planted" not in caplog.text
+        peer.room = 8
+        status = lab.deliver()
+        assert (status.state, status.delivered, status.lag_s, status.problem) == ("ok", 8, 0, "")
+
+
+def test_the_lag_stays_between_two_batches(peer: Recorder, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(delivery, "READ_BYTES", 1)
+    peer.max_batch = 1
+    with peer.lab() as lab:
+        lab.deliver(after_s=400)
+        write_alerts(lab.home, TODAY, alert(1), alert(2))
+        lab.run(lab.delivery.step())
+        assert (lab.delivery.status().state, lab.deliver().lag_s) == ("behind", 0)
+
+
+def test_a_pause_of_the_destination_does_not_end_its_failure(
+    peer: Recorder, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    peer.room = 0
+    with peer.lab() as lab:
+        lab.deliver(alert(1))
+        monkeypatch.setattr(peer, "delay_s", lambda oldest: 3.0)
+        assert lab.deliver().state == "failing"
+
+
+@pytest.mark.parametrize("damage", [b"", bytes(40), b'{"since":"\xff"}', None])
+def test_a_damaged_cursor_keeps_the_backlog_of_earlier_days(
+    peer: Recorder, damage: bytes | None, caplog: pytest.LogCaptureFixture
+) -> None:
+    with peer.lab() as lab:
+        lab.deliver(alert(1), after_s=delivery.CHECKPOINT_EVERY_S)
+        lab.deliver(alert(2))
+    write_alerts(lab.home, TODAY, alert(3))
+    write_alerts(lab.home, TODAY + DAY, alert(4))
+    cursor = lab.home.output_state / "webhook/cursor.json"
+    cursor.unlink()
+    if damage is not None:
+        cursor.write_bytes(damage)
+    with peer.lab() as lab:
+        lab.deliver()
+    assert peer.numbers == [1, 2, 2, 3, 4] and "cursor.json is damaged" in caplog.text
+
+
+def test_an_output_waits_if_its_checkpoint_is_damaged_too(peer: Recorder) -> None:
+    with peer.lab() as lab:
+        lab.deliver(alert(1))
+    for path in (lab.home.output_state / "webhook").iterdir():
+        path.write_bytes(b"")
+    lab = peer.lab()
+    assert "delete this folder" in lab.deliver(alert(2)).problem
+    shutil.rmtree(lab.home.output_state / "webhook")
+    with lab:
+        assert lab.deliver(alert(3)).state == "ok" and peer.numbers == [1, 3]
+
+
+def test_a_dead_letter_that_cannot_be_written_holds_the_cursor(peer: Recorder) -> None:
+    with peer.lab() as lab:
+        lab.deliver(alert(1))
+        lab.home.dead_letters.touch()
+        assert lab.deliver(alert(2, level=0)).state == "failing"
+    lab.home.dead_letters.unlink()
+    with peer.lab() as lab:
+        assert lab.deliver().refused == len(lab.dead_letters()) == 1
+
+
+def test_only_refused_alerts_and_damaged_lines_become_dead_letters(peer: Recorder) -> None:
+    with peer.lab() as lab:
+        status = lab.deliver(
+            b'{"cut\n', b"[]\n", *(alert(number, level=number % 7) for number in range(1, 10))
+        )
+        assert [each["alert"] for each in lab.dead_letters()] == ['{"cut', "[]", alert(7, level=0)]
+        assert (status.delivered, status.refused) == (
+            8,
+            3,
+        ) and "logs/outputs/webhook.dead.json" in status.problem
+        assert not lab.deliver(after_s=601).problem
+    assert peer.numbers == [1, 2, 3, 4, 5, 6, 8, 9]
+
+
+def test_half_a_line_waits_and_foreign_bytes_are_replaced(peer: Recorder) -> None:
+    line = orjson.dumps(alert(1, full_log="X")).replace(b"X", b"a\xff") + b"\n"
+    with peer.lab() as lab:
+        assert lab.deliver(line[:30]).refused == 0
+        with lab.home.alerts_json.open("ab") as file:
+            file.write(line[30:])
+        lab.deliver()
+    assert [orjson.loads(each.line)["full_log"] for each in peer.alerts] == ["a\ufffd"]
+
+
+def test_a_replaced_file_is_read_from_its_start(peer: Recorder) -> None:
+    with peer.lab() as lab:
+        lab.deliver(alert(1))
+        lab.home.alerts_json.write_bytes(b"")
+        lab.deliver(alert(2, timestamp="2026-11-05T12:00:00.000+0000"), alert(3))
+    assert peer.numbers == [1, 2, 3]
+
+
+def test_a_damaged_archive_is_named_and_not_skipped(peer: Recorder) -> None:
+    with peer.lab() as lab:
+        write_alerts(lab.home, TODAY, alert(1))
+        write_alerts(lab.home, TODAY + DAY, alert(2))
+        close_days(lab.home.logs, [ALERTS_JSON], TODAY + DAY, sign=False, compress=True)
+        (archive,) = lab.home.logs.rglob("*.gz")
+        whole = archive.read_bytes()
+        archive.write_bytes(whole[:60])
+        assert f"{archive.name}: the file is damaged" in lab.deliver().problem
+        archive.write_bytes(whole)
+        assert lab.deliver().delivered == 2
+
+
+@pytest.mark.parametrize(
+    ("options", "numbers"),
+    [
+        ("<level>6</level>", [2]),
+        ("<query>timestamp>2026-11-05T10:00</query>", [1, 2, 3]),
+        ("<rule_id>7, 8</rule_id>", [3]),
+        ("<group>ssh,web</group>", [3]),
+        ("<group>pci_dss_10.2.4</group>", [1, 2]),
+        ("<location>^journald|(db)</location>", [2, 3]),
+        ("<location>!auth.log</location>", [2]),
+        ("<query>agent.name=db,(rule.level>5;data.srcip~113)</query>", [2, 3]),
+        ("<level>6</level><rule_id>7</rule_id>", []),
+    ],
+)
+def test_filters(peer: Recorder, options: str, numbers: list[int]) -> None:
+    other = alert(3, rule={"id": "7", "level": 3, "groups": ["web"]}, agent={"id": "002", "name": "db"})
+    with peer.lab(options) as lab:
+        lab.deliver(alert(1), alert(2, level=6, location="journald"), other)
+    assert peer.numbers == numbers
+
+
+def test_dead_letters_are_sent_again_with_their_ids_also_after_a_restart(peer: Recorder) -> None:
+    with peer.lab() as lab:
+        peer.room, peer.failure = 0, BatchRefused("too large")
+        lab.deliver(alert(1), alert(2), b"no alert\n", alert(3, level=0), alert(4))
+        ids = [each["id"] for each in lab.dead_letters()]
+        peer.room, peer.failure = 1, DestinationAway("full")
+        assert lab.run(lab.delivery.resend_dead_letters()) == 5
+        assert lab.deliver().state == "failing"
+    peer.room = 100
+    with peer.lab() as lab:
+        lab.deliver(alert(5))
+        assert peer.numbers == [1, 5, 2, 4] and peer.alerts[-1].id == ids[-1]
+        assert [each["alert"] for each in lab.dead_letters()] == ["no alert", alert(3, level=0)]
+        assert not list(lab.home.dead_letters.glob("*.resend/*"))
+
+
+@pytest.mark.parametrize(
+    ("query", "numbers", "hint"),
+    [
+        ("rule.level>=10", [2, 3], ""),
+        ("rule.level&lt;=10 AND NOT id=1", [2], ""),
+        (
+            "rule.levle>=10",
+            [],
+            "none of the 3 alerts that its query has tested has a value in the field 'rule.levle'; did you mean 'rule.level'?",
+        ),
+    ],
+)
+def test_a_query_selects_alerts_and_an_absent_field_gives_a_hint(
+    peer: Recorder, query: str, numbers: list[int], hint: str
+) -> None:
+    write_alerts(
+        Home(peer.root), TODAY, *(alert(number, level=level) for number, level in ((1, 3), (2, 10), (3, 12)))
+    )
+    with peer.lab(f"<start_at>beginning</start_at><query>{query}</query>") as lab:
+        assert lab.deliver().hint == hint
+    assert peer.numbers == numbers
+
+
+def test_an_invalid_query_of_the_former_release_keeps_its_meaning_and_is_a_problem(peer: Recorder) -> None:
+    with peer.lab("<query>id=2,full_log~uid=0 gid=0</query>") as lab:
+        status = lab.deliver(alert(1), alert(2))
+    assert peer.numbers == [2] and "read as in release 0.3.0" in status.problem
+
+
+def test_alerts_wait_behind_an_unusable_query_until_it_is_corrected(peer: Recorder) -> None:
+    with peer.lab("<query>rule.level==10</query>") as lab:
+        status = lab.deliver(alert(1, level=3), alert(2, level=10))
+    assert not peer.numbers and status.state == "failing" and "at character 11" in status.problem
+    with peer.lab("<query>rule.level=10</query>") as lab:
+        assert not lab.deliver().problem
+    assert peer.numbers == [2]
+
+
+@pytest.mark.parametrize(("query", "is_named"), [("id=1*", True), ("id='1'", True), ("id=1;id!=2", False)])
+def test_a_query_with_a_new_meaning_is_named_after_the_upgrade_only(
+    peer: Recorder, query: str, is_named: bool
+) -> None:
+    def hint() -> str:
+        with peer.lab(f"<query>{query}</query>") as lab:
+            return lab.deliver().hint
+
+    assert not hint()
+    next(peer.root.rglob("query-language")).unlink()  # the folder is now that of 0.3.0
+    assert hint() == delivery.NEW_MEANING * is_named
+    assert not hint()

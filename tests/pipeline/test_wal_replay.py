@@ -1,0 +1,170 @@
+"""The replay of a killed node's journals, with the real analysis and alert files."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+from garrison.alerts.record import Context
+from garrison.alerts.sink import AlertSink, SinkPlan
+from garrison.analysis.compile import compile_program
+from garrison.analysis.ruleset_reader import load_folder
+from garrison.analysis.run import Analyzer
+from garrison.config.home import Home
+from garrison.config.model import JournalMode
+from garrison.core.tasks import Stop, start
+from garrison.ingest.protocol.message_reader import read_event
+from garrison.outputs.alert import decode_alert
+from garrison.pipeline.event_batch import Event
+from garrison.pipeline.events import EventPipeline
+from garrison.pipeline.wal_replay import NodeJournals
+from garrison.ruleset import FOLDER
+from garrison.wire.receipts import split_number
+from tests.ingest.lab import DB, WEB
+from tests.ingest.test_receipts import numbered
+from tests.support.clock import FakeClock
+from tests.support.json_lines import read_rows
+from tests.support.peers.stock_agent import StockAgent
+
+starter_program = cache(lambda: compile_program(load_folder(FOLDER)))
+
+
+def line(number: int) -> bytes:
+    return b"Dec 10 06:55:46 h sshd[1]: Accepted password for u%d from 203.0.113.9 port 1 ssh2" % number
+
+
+class Killed(Exception):
+    """Stands for the end of the process: nothing more is written."""
+
+
+class NodeRun(EventPipeline):
+    """One process of a node. The replay of the text `fatal` ends it."""
+
+    def __init__(self, root: Path, fatal: bytes = b"") -> None:
+        home, clock, self.fatal = Home(root), FakeClock(), fatal
+        self.sink = AlertSink(home.logs, SinkPlan(), Context(manager_name="m1"), clock)
+        super().__init__(Analyzer(starter_program(), host_name=b"m1"), self.sink, lambda: 1.0)
+        self.journals = NodeJournals(
+            home, JournalMode.DISK, self, {WEB.id: WEB}.get, self.recent.fatal.add, clock
+        )
+        self.left = self.journals.recover()
+
+    def offer_own(self, events: Sequence[Event]) -> bool:
+        if any(event[2] == self.fatal for event in events):
+            raise Killed
+        return super().offer_own(events)
+
+    def read(self, *messages: bytes) -> None:
+        self.journals.agents.append(WEB.id, 1e9, list(map(StockAgent(WEB).seal, messages)), is_sealed=True)
+
+    async def receive(self, *messages: bytes) -> None:
+        self.offer([read_event(WEB, *split_number(each), 2e9) for each in messages])
+        await self.sink.flush()
+
+    async def replay(self) -> None:
+        stop = Stop()
+        task = start(self.journals.run(stop), name="replay")
+        while not (task.done() or self.journals.replayed.is_set()):
+            await self.sink.flush()
+        stop.set()
+        await task
+
+
+def alerted(root: Path) -> list[bytes]:
+    return [row["full_log"].encode() for row in read_rows(Home(root).alerts_json)]
+
+
+def test_unwritten_events_are_replayed_once(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    async def play() -> None:
+        killed, own = NodeRun(tmp_path), numbered(5, b"1:log:" + line(3))
+        killed.journals.offer_lines("192.0.2.7", [line(0)])
+        await killed.sink.flush()
+        killed.journals.offer_lines("192.0.2.7", [line(1)])
+        killed.read(b"1:log:" + line(2), b"#!-agent shutdown ", own)
+        killed.journals.agents.append(DB.id, 1.0, [StockAgent(DB).seal(b"1:log:removed")], is_sealed=True)
+        second = NodeRun(tmp_path)
+        await second.replay()
+        await second.receive(own, numbered(5, b"1:log:" + line(4)))  # a repeat, and a reused number
+        second.journals.end(has_all_events=True)
+
+    asyncio.run(play())
+    assert sorted(alerted(tmp_path)) == [line(number) for number in range(5)]
+    assert "no key of agent '002'" in caplog.text and not Home(tmp_path).event_journal.exists()
+
+
+def test_a_fatal_event_is_set_aside_alone_and_stays_banned(tmp_path: Path) -> None:
+    messages = [numbered(number, b"1:log:" + line(number)) for number in range(100)]
+
+    async def play() -> None:
+        NodeRun(tmp_path).read(*messages)
+        for _ in range(3):
+            with pytest.raises(Killed):
+                await NodeRun(tmp_path, line(42)).replay()
+        last = NodeRun(tmp_path, line(42))
+        await last.replay()
+        await last.receive(messages[42])
+        assert "ended this node repeatedly" in last.journals.problem()
+
+    asyncio.run(play())
+    assert alerted(tmp_path) == [line(number) for number in range(100) if number != 42]
+    assert [row["message"].encode() for row in read_rows(Home(tmp_path).fatal_events)] == [line(42)]
+
+
+def test_a_kill_during_the_replay_loses_nothing(tmp_path: Path) -> None:
+    async def play() -> None:
+        NodeRun(tmp_path).journals.offer_lines("192.0.2.7", [line(0), line(1)])
+        with pytest.raises(Killed):
+            await NodeRun(tmp_path, line(0)).replay()
+        await NodeRun(tmp_path).replay()
+
+    asyncio.run(play())
+    assert alerted(tmp_path) == [line(0), line(1)]
+
+
+def test_two_nodes_give_the_alert_of_one_event_the_same_id(tmp_path: Path) -> None:
+    async def id_on(node: str) -> str:
+        await NodeRun(tmp_path / node).receive(numbered(5, b"1:log:" + line(0)))
+        return decode_alert(Home(tmp_path / node).alerts_json.read_bytes(), node, 0).id
+
+    assert asyncio.run(id_on("m1")) == asyncio.run(id_on("m2"))
+
+
+@pytest.mark.parametrize("is_written", [True, False])
+def test_a_restart_remembers_only_written_events(tmp_path: Path, is_written: bool) -> None:
+    async def play() -> None:
+        first, message = NodeRun(tmp_path), numbered(5, b"1:log:" + line(0))
+        first.offer([read_event(WEB, *split_number(message), 1e9)])
+        if is_written:
+            await first.sink.flush()
+        first.save_recent(tmp_path / "ids")
+        second = NodeRun(tmp_path)
+        second.recent.load(tmp_path / "ids")
+        await second.receive(message)
+
+    asyncio.run(play())
+    assert alerted(tmp_path) == [line(0)]
+
+
+def test_a_fatal_upload_stops_ending_the_node(tmp_path: Path) -> None:
+    upload = [("1", b"API-Webhook", line(number), 1e9, b"") for number in range(2)]
+    Home(tmp_path).logs.mkdir()
+
+    async def play() -> None:
+        with pytest.raises(Killed):
+            NodeRun(tmp_path, line(0)).journals.offer_own(upload)
+        for _ in range(2):
+            with pytest.raises(Killed):
+                await NodeRun(tmp_path, line(0)).replay()
+        last = NodeRun(tmp_path, line(0))
+        await last.replay()
+        last.journals.offer_own(upload)
+        await last.sink.flush()
+        last.journals.end(has_all_events=True)
+
+    asyncio.run(play())
+    assert alerted(tmp_path) == [line(1), line(1)] and not Home(tmp_path).event_journal.exists()
+    assert [row["queue"] for row in read_rows(Home(tmp_path).fatal_events)] == ["1"]

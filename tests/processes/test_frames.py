@@ -1,0 +1,39 @@
+"""Frames between processes are read in any split, and invalid data is refused."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from garrison.core.errors import PeerError
+from garrison.processes.frames import MAX_FRAME_BYTES, ProcessFrameReader, encode_frame
+
+CONTENTS = st.lists(st.binary(min_size=1, max_size=60), max_size=8)
+
+
+@given(CONTENTS, st.lists(st.integers(0, 400), max_size=10))
+def test_any_split_equals_the_whole(contents: list[bytes], cuts: list[int]) -> None:
+    stream = b"".join(map(encode_frame, contents))
+    reader, found, last = ProcessFrameReader(), [], 0
+    for cut in [*sorted(min(cut, len(stream)) for cut in cuts), len(stream)]:
+        found += reader.feed(stream[last:cut])
+        last = cut
+    assert found == contents
+
+
+@given(st.binary(max_size=200))
+def test_any_bytes_give_frames_or_a_refusal(data: bytes) -> None:
+    try:
+        found = ProcessFrameReader().feed(data)
+    except PeerError:
+        return
+    assert sum(len(content) + 4 for content in found) <= len(data)
+
+
+@pytest.mark.parametrize("length", [0, MAX_FRAME_BYTES + 1])
+def test_a_length_that_is_none_is_refused(length: int) -> None:
+    with pytest.raises(PeerError):
+        ProcessFrameReader().feed(length.to_bytes(4, "little") + b"x")
+    with pytest.raises(PeerError):
+        encode_frame(b"x" * length)

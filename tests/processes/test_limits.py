@@ -1,0 +1,56 @@
+"""The number of a node's processes, and the number of agents that it can serve."""
+
+from __future__ import annotations
+
+import pytest
+
+from garrison.config.model import InternalOptions
+from garrison.processes.limits import MachineLimits, plan_processes
+from garrison.processes.limits_reader import read_limits
+
+GIB = 1 << 30
+BIG = MachineLimits(files=20_000, memory_bytes=24 * GIB, cores=2)
+
+
+def options(maximum: int = 0, acceptors: int | None = None, analyzers: int | None = None) -> InternalOptions:
+    return InternalOptions(
+        garrison_max_agents=maximum, garrison_acceptors=acceptors, garrison_analyzers=analyzers
+    )
+
+
+@pytest.mark.parametrize(
+    ("limits", "given", "acceptors", "maximum"),
+    [
+        (BIG, options(), 0, 18_757),
+        (BIG, options(maximum=5_000), 0, 5_000),
+        (BIG, options(acceptors=2), 2, 37_514),
+        (BIG, options(maximum=100_000), 6, 100_000),
+        (BIG, options(maximum=100_000, acceptors=0), 0, 18_757),
+        (BIG, options(maximum=100_000, acceptors=3), 3, 56_271),
+        (MachineLimits(files=1024, memory_bytes=0, cores=1), options(), 0, 730),
+        (MachineLimits(files=1 << 20, memory_bytes=2 * GIB, cores=1), options(maximum=200_000), 0, 134_217),
+        (MachineLimits(files=100, memory_bytes=GIB, cores=1), options(maximum=1_000_000), 64, 3_072),
+    ],
+)
+def test_plans(limits: MachineLimits, given: InternalOptions, acceptors: int, maximum: int) -> None:
+    plan = plan_processes(limits, given)
+    assert (plan.acceptors, plan.analyzers) == (acceptors, 0)
+    assert plan.max_agents == maximum
+
+
+def test_what_is_told() -> None:
+    plan = plan_processes(BIG, options(maximum=100_000))
+    assert plan.words == (
+        "This node can hold 100000 agents: 20000 open files a process, 24.0 GiB of memory, 2 cores; 6 acceptors, "
+        "analysis in the node's own process."
+    )
+    assert not plan.warning
+    held_back = plan_processes(BIG, options(maximum=100_000, acceptors=1))
+    assert "garrison.most_agents is 100000, the limit of open files allows 18757" in held_back.warning
+    small = plan_processes(MachineLimits(files=1 << 20, memory_bytes=GIB, cores=1), options(maximum=500_000))
+    assert "the memory of this machine is enough for some" in small.warning
+
+
+def test_this_machine_has_limits() -> None:
+    limits = read_limits()
+    assert limits.files >= 256 and limits.cores >= 1 and limits.memory_bytes > 1 << 28
