@@ -23,13 +23,11 @@ from garrison.wire.merged import decode_bundle
 
 BUNDLE = "merged.mg"
 MAX_BUNDLE_BYTES = 64 * 1024 * 1024
-"""Halving it may refuse a group with large files; doubling it lets a faulty manager take more of the host's memory."""
+"""All files of the agent's groups together."""
 
 MAX_NAME_CHARS = 200
-"""Halving it may refuse nested folders; doubling it comes near the limit of file systems."""
 
 MAX_FILES = 10_000
-"""Half of it may refuse a large group; twice as many let a faulty manager keep the agent busy for longer."""
 
 
 class Transfer:

@@ -24,7 +24,6 @@ from garrison.wire.names import clean_host_name, is_valid_name
 DEFAULT_CIPHERS = "HIGH:!ADH:!EXP:!MD5:!RC4:!3DES:!CAMELLIA:@STRENGTH"
 DEFAULT_PORT = 1515
 MAX_REPLY_BYTES = 16384
-"""Halving it still holds every reply; doubling it lets a faulty service send more before the agent gives up."""
 ERROR = b"ERROR: "
 KEY = b"OSSEC K:'"
 

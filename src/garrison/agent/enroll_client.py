@@ -23,7 +23,6 @@ from garrison.wire.client_keys import KeyEntry
 from garrison.wire.enroll_line import EnrollRequest, encode_request
 
 CONNECT_TIMEOUT_S = 10
-"""Halving it fails on slow links; doubling it delays the next address when a service is down."""
 Report = Callable[[OperatorLine], None]
 
 

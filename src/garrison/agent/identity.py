@@ -11,7 +11,7 @@ import shlex
 from dataclasses import dataclass
 
 MAX_UNAME_BYTES = 511
-"""Limit of stock managers, which cut a longer text. Half of it loses the version of the system."""
+"""Limit of stock managers, which cut a longer text."""
 
 _NUMBER = re.compile(r"(?P<major>\d+)(?:\.\d+)?", re.ASCII)
 

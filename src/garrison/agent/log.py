@@ -11,8 +11,7 @@ from garrison.core.limits.rate import RateLimit
 from garrison.core.log import printable
 
 REPEATED_CHARS = 60
-"""Warnings and errors count as repeated when they begin with the same characters. Half as many may hide different lines;
-twice as many let lines pass that differ only in a number."""
+"""Warnings and errors count as repeated when they begin with the same characters."""
 
 LOSS_BURST, LOSS_PER_S = 10, 1 / 60
 """Events about lost data from one module. Further losses are only in the agent's own log."""

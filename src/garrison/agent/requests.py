@@ -21,7 +21,7 @@ KNOWN_TARGETS = frozenset({"agent", "com", "logcollector", "syscheck", "wmodules
 """Modules of this agent. Requests to others get the error of a missing socket."""
 
 MAX_OPEN_REQUESTS = 1024
-"""Half as many refuse requests of a busy API over UDP sooner; twice as many let a faulty manager take more memory."""
+"""Requests of the manager that wait for their answer."""
 NOT_THERE = b"err No such file or directory"
 NO_SECTION = b"err Could not get requested section"
 NOT_A_COMMAND = b"err Unrecognized command"
@@ -251,7 +251,7 @@ def _com(command: str, arguments: Sequence[str], view: AgentView) -> AgentReply:
 
 
 MAX_LOCK_S = 3600
-"""Halving it may end a lock during a long upgrade; doubling it delays ordered restarts after a lost unlock."""
+"""Time for which the manager may block restarts of the agent."""
 
 
 def _lock_restart(arguments: Sequence[str]) -> AgentReply:

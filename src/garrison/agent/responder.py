@@ -42,11 +42,10 @@ MAX_OFFENDERS = 200_000
 """Remembered offenders. The oldest one then counts as a first offender again, and the log says so once."""
 
 PROGRAM_TIMEOUT_S = 60
-"""Halving it may kill a slow program before it is done; doubling it keeps hanging programs for longer."""
+"""Time after which the program of a response is killed."""
 
 KEYS_TIMEOUT_S = 5.0
-"""A program that sends no keys within this time counts as one without keys. Halving it may misjudge a program on a busy
-host; doubling it delays those programs."""
+"""A program that sends no keys within this time counts as one without keys."""
 
 REVERT_S = 2.0
 """Time for reverting responses when the agent ends. The others stay active until their timeout after the next start."""
@@ -55,7 +54,7 @@ CLOCK_CHECK_S = 60.0
 """Timeouts are Unix times, so a step of the clock is noticed within this time."""
 
 MAX_LINE_BYTES = 65536
-"""Halving it may cut the keys of a long alert; doubling it lets a faulty program take more memory."""
+"""One line from the program of a response."""
 EXECD = "wazuh-execd"
 
 _KeysAnswer = Callable[[tuple[str, ...] | None], bytes]

@@ -20,8 +20,7 @@ from garrison.wire.client_keys import KeyEntry, decode_key_file, encode_key_file
 from garrison.wire.counters import START, Counters, decode_counters, encode_counters
 
 MAX_TEXT_BYTES = 4 * 1024 * 1024
-"""Bytes that are read of a small file. Halving it still holds every key file; doubling it takes more memory for a file
-that is none."""
+"""Bytes that are read of a small file."""
 
 
 class AgentStore:

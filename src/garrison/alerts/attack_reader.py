@@ -11,7 +11,7 @@ from garrison.analysis.event import MitreMark
 
 TABLE = Path(__file__).parent / "attack.tsv"
 MAX_MARKS = 4096
-"""Cached objects; the public ruleset has some hundred marks. Half is still enough for it; twice takes more memory."""
+"""Cached objects; the public ruleset has some hundred marks."""
 
 log = logging.getLogger(__name__)
 

@@ -40,12 +40,10 @@ from garrison.core.tasks import Stop, Wakeup, every, pause
 log = logging.getLogger(__name__)
 
 END_TIMEOUT_S = 5.0
-"""Time for the last writes before the records are saved in `queue/` instead. Half may save records for a disk that is
-only slow; twice delays the end of a node whose disk hangs."""
+"""Time for the last writes before the records are saved in `queue/` instead."""
 
 ENDING_FACTOR = 4
-"""At its end the sink accepts this many times more bytes, because agents have already sent these events. Half may lose
-some of them; twice takes more memory."""
+"""At its end the sink accepts this many times more bytes, because agents have already sent these events."""
 
 Offload = Callable[[Callable[[], Any]], Awaitable[Any]]
 

@@ -18,11 +18,9 @@ from garrison.alerts.record import NestedFields, field_path
 from garrison.analysis.event import STATIC_FIELDS
 
 MAX_NAME_BYTES = 8_192
-"""Longer lists of names are not cached, because they hardly ever repeat. Half computes some templates each time; twice
-lets hostile logs fill the cache sooner."""
+"""Longer lists of names are not cached, because they hardly ever repeat."""
 MAX_KEPT_BYTES = 16 << 20
-"""Approximate size of the cache, which is emptied when it is full. Half empties it more often; twice takes more
-memory."""
+"""Approximate size of the cache, which is emptied when it is full."""
 _OVERHEAD_BYTES = 400
 
 Key = tuple[tuple[str, ...], tuple[bytes, ...]]

@@ -36,7 +36,7 @@ _KEEPS_UNESCAPED: Final = table_keeping(_ESCAPED.sub(b"", PRINTABLE_ASCII))
 _dumps: Final = orjson.dumps
 
 MAX_CHECKED_BYTES: Final = 256
-"""Longer texts go to orjson at once. Half calls it for more plain lines; twice reads more JSON logs two times."""
+"""Longer texts go to orjson at once."""
 
 
 def escaped(text: bytes) -> bytes:

@@ -18,7 +18,7 @@ Labels = tuple[tuple[str, str], ...]
 
 
 MAX_CACHED_LENGTH = 2_048
-"""Longer label texts are not cached. Half decodes more of them for each alert; twice lets the cache take more memory."""
+"""Longer label texts are not cached."""
 
 
 def labels_of_keepalive(text: str, *, shows_hidden: bool = False) -> Labels | None:

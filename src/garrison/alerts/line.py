@@ -25,10 +25,9 @@ from garrison.analysis.event import LOCAL_AGENT, DecoderInfo, Event, RuleInfo, V
 
 LINE_END: Final = b"\n"
 MAX_CACHED = 20_000
-"""Entries of each cache, which is emptied when it is full. Half empties it more often on a node with many agents; twice
-takes more memory."""
+"""Entries of each cache, which is emptied when it is full."""
 MAX_AGENT_BYTES: Final = 2_048
-"""Longer agent objects are not cached. Half encodes more of them each time; twice lets the cache take more memory."""
+"""Longer agent objects are not cached."""
 
 _DESCRIPTION: Final = "\ufdd0 description"
 _COUNTER: Final = 4_611_686_018_427_387_847

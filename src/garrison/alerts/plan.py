@@ -18,7 +18,6 @@ from garrison.config.model import JournalMode, ManagerConfig
 MiB = 1 << 20
 NO_ROTATION = Rotation()
 SPOOL_ROTATION = Rotation(max_bytes=96 * MiB, min_interval_s=0)
-"""Half makes the segments of events smaller; twice keeps more sealed events as JSON."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,21 +39,17 @@ class SinkPlan:
     sign: bool = True
     compress: bool = True
     flush_after_s: float = 0.05
-    """Half writes smaller batches; twice shows alerts later."""
+    """Time for which records are collected before they are written."""
     sync_every_s: float = 1.0
-    """Half syncs the disk twice as often; twice may lose more alerts in a power failure."""
+    """Time between two syncs. A power failure may lose the alerts since the last one."""
     syncs_each_flush: bool = False
     """Events count as written only after a sync."""
     retry_after_s: float = 1.0
-    """Half tries a full disk twice as often; twice continues later when the disk works again."""
+    """Pause after a failed write, for example on a full disk."""
     close_days_after_s: float = 10.0
-    """Time after midnight for late alerts.
-
-    Half may find some still unwritten and try again; twice delays the signature.
-    """
+    """Time after midnight for late alerts."""
     bound_bytes: int = 64 * MiB
-    """Alerts in memory while the disk does not accept them; 64 MiB are some 50,000. Half stops reading agents sooner;
-    twice takes more memory."""
+    """Alerts in memory while the disk does not accept them; 64 MiB are some 50,000."""
 
     def streams(self) -> list[OutputStream]:
         """Return the enabled outputs."""

@@ -69,11 +69,11 @@ class Context:
 _COMPLIANCE = ("pci_dss", "cis", "gdpr", "gpg13", "hipaa", "nist_800_53", "tsc")
 _MAX_GROUP_BYTES: Final = 1023
 MAX_CACHED_BYTES: Final = 128
-"""Longer field names are not cached. Half splits more names each time; twice lets the cache take more memory."""
+"""Longer field names are not cached."""
 _MAX_WHOLE = 1e15
 """cJSON prints 15 digits, so larger numbers keep their exponent."""
 _MAX_ARRAY_DEPTH: Final = 900
-"""Deeper arrays stay text. Half differs from the reference sooner; twice gives alerts that JSON parsers refuse."""
+"""Deeper arrays stay text."""
 _COMPLIANCE_PREFIX = b"sca.check.compliance."
 _COMPLIANCE_MARK = re.compile(rb"\{([A-Za-z0-9_]*): ([A-Za-z0-9_., ]*)\}")
 _AGENT_PLACE = re.compile(r"^\([^)]*\) (?P<ip>[^>]*?)->")

@@ -31,8 +31,7 @@ from garrison.core.log import FOREIGN_BYTES, printable
 
 KEEPALIVE_PLACE: Final = b"ossec-keepalive"
 MAX_TOKEN_BYTES: Final = 1023
-"""Bytes of each value in a custom layout, as in the reference. Half cuts more logs; twice gives lines that the reference
-does not write."""
+"""Bytes of each value in a custom layout, as in the reference."""
 TEXT_END: Final = b"\n\n"
 LINE_END: Final = b"\n"
 

@@ -28,8 +28,7 @@ ALL = "all"
 MANAGER = LOCAL_AGENT.decode()
 
 MAX_CACHED = 20_000
-"""Rules in the cache, which is emptied when it is full. Half empties it more often; twice keeps more rules of earlier
-rulesets in memory."""
+"""Rules in the cache, which is emptied when it is full."""
 
 _USER = re.compile(rb"(?:[A-Za-z0-9._@?][A-Za-z0-9._@?-]{0,127})?")
 """The longest valid names are mail addresses. A leading dash would be an option of the program."""

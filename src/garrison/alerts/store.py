@@ -28,7 +28,6 @@ from garrison.core.errors import StoreError
 FILE_MODE = 0o640
 FOLDER_MODE = 0o750
 WRITE_BYTES = 1 << 20
-"""Half needs twice as many system calls; twice holds the thread longer in one call on a slow disk."""
 
 
 class Disk(Protocol):

@@ -19,16 +19,16 @@ if TYPE_CHECKING:
     from garrison.analysis.program import RuleNode
 
 MAX_UNINDEXED: Final = 3
-"""Up to this many children are tried without the index. Halved: more lookups than trials; doubled: wasted trials."""
+"""Up to this many children are tried without the index."""
 
 MAX_REMEMBERED: Final = 4_096
-"""Cached values of one field. Halved: patterns run again more often; doubled: more memory for each field."""
+"""Cached values of one field."""
 
 MAX_REMEMBERED_BYTES: Final = 256
-"""Longer values are not cached. Halved: paths and URLs run all patterns again; doubled: the cache takes more memory."""
+"""Longer values are not cached."""
 
 MIN_TRIALS: Final = 1_024
-"""Cache misses before the cache may be given up. Halved: given up too early; doubled: useless work lasts longer."""
+"""Cache misses before the cache may be given up."""
 
 Places = tuple[int, ...]
 """Positions of children in the order of trial."""

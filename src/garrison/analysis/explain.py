@@ -20,11 +20,11 @@ from garrison.analysis.event import Event, Verdict
 from garrison.analysis.trace import CounterState, DecoderTry, RuleRefusal, RuleTry, Trace
 
 MAX_SHOWN_BYTES = 80
-"""Shown part of a pattern or value. Halved: texts lose their meaning; doubled: lines wrap in a terminal."""
+"""Shown part of a pattern or value."""
 MAX_REFUSALS = 20
-"""Failed rules in the text. Halved: the wanted rule may be missing; doubled: the answer scrolls away."""
+"""Failed rules in the text."""
 MAX_VALUES = 200
-"""Failed rules in `explain_values`. Halved: the wanted rule may be missing; doubled: answers of the API grow."""
+"""Failed rules in `explain_values`."""
 
 
 def explain_lines(verdict: Verdict, trace: Trace) -> list[str]:

@@ -34,7 +34,7 @@ MIN_SIMILAR = 3
 """Fixed by the specification: of the last 32 lines of an `ids` decoder, 3 with the same 14 bytes count as one kind."""
 
 ACCUMULATE_S = 120
-"""Age of accumulated fields. Halved: slow transactions lose fields; doubled: fields leak into a reused id."""
+"""Age of accumulated fields."""
 MAX_ACCUMULATED_BYTES = 80
 """Length of one accumulated field, fixed by the specification."""
 _ACCUMULATED = ("dstuser", "srcuser", "dstip", "srcip", "dstport", "srcport", "data")

@@ -19,7 +19,7 @@ from garrison.analysis.sigma.program import SigmaProgram
 from garrison.analysis.source import SourceFile, Thresholds
 
 MAX_BYTES = 16 << 20
-"""Cached text. The stock ruleset has 2.5 MB. Halved: three versions still fit; doubled: more memory without a gain."""
+"""Cached text. The stock ruleset has 2.5 MB."""
 
 
 class ParsedFiles:

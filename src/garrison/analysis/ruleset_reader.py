@@ -21,7 +21,7 @@ from garrison.core.errors import Fault, RuleError
 from garrison.core.osregex import BadOsRegex
 
 MAX_FILE_BYTES = 64 * 1024 * 1024
-"""Bound of one file. Halved: very large lists are refused; doubled: one wrong file may take twice the memory."""
+"""Bound of one file."""
 MAX_LEVEL = 16
 """The rule language fixes the highest level."""
 STOCK = {"decoders": "ruleset/decoders", "rules": "ruleset/rules"}

@@ -24,7 +24,7 @@ MAX_ATTRIBUTES = 48
 MAX_VARIABLE_NAME_BYTES = 255
 """These four are bounds of the dialect itself. Smaller: stock files are refused; larger: files do not load elsewhere."""
 MAX_SHOWN = 10
-"""Known variables in a message. Halved: the right one may be missing; doubled: the message is hard to read."""
+"""Known variables in a message."""
 
 _NAME = re.compile(rb"[^\s/>=<]*")
 _BLANKS = re.compile(rb"\s*")

@@ -22,29 +22,27 @@ from garrison.core.rpc import (
 )
 
 WITHIN_S = 10.0
-"""Time for a node's answer. Halved, a busy node counts as failed; doubled, a node that hangs holds callers longer."""
+"""Time for a node's answer."""
 
 LOG_TEST_WITHIN_S = 30.0
-"""Halved, the first log of a session fails while a large ruleset is compiled; doubled, a node that hangs holds callers
-longer."""
+"""Time for one log test. The first one of a session also compiles the ruleset."""
 
 FILE_WITHIN_S = 60.0
-"""Halving it fails for large rulesets, which the master compiles first; doubling it holds callers of a hung master."""
+"""Time for the change of a file. The master compiles the ruleset first."""
 
 TRUST_WITHIN_S = 3.0
-"""Halving it takes slow nodes for silent ones; doubling it delays the commands while a node hangs."""
+"""Time for a node's answer about its enrollment certificate."""
 
 MAX_CONFIGURATION_CHARS = 4 << 20
-"""Halving it refuses configurations with very many groups of options; doubling it doubles the memory of a check."""
 
 MAX_ADDRESSES = 256
-"""Addresses in one question. Half of it is too few for large clusters; twice as many double the checks of one call."""
+"""Addresses in one question."""
 
 MAX_EVENTS, MAX_EVENT_BYTES = 100, 65535
-"""The limits of `POST /events` in 4.x. Half refuses its clients; twice holds up the agents' events for longer."""
+"""The limits of `POST /events` in 4.x."""
 
 MAX_OTLP_RECORDS, MAX_OTLP_BYTES = 10_000, 4 << 20
-"""One request, unpacked. Half refuses the collector's default batch of 8,192 records; twice takes more memory."""
+"""One request, unpacked."""
 
 
 class ItemList(Struct, frozen=True):

@@ -11,9 +11,7 @@ from garrison.bench.load.marks import MarkReader
 from garrison.core.tasks import TaskSet
 
 POLL_INTERVAL_S = 0.005
-"""Half takes more CPU time from the managers; twice makes the measured delays less exact."""
 READ_BYTES = 4 * 1024 * 1024
-"""Half needs more calls for many alerts; twice takes more memory."""
 
 
 class AlertFollower:

@@ -6,7 +6,7 @@ from garrison.bench.result import Result, ResultFigure, Step
 from garrison.bench.table import grid, shown
 
 MIN_CHANGE = 0.05
-"""Smaller relative changes are not marked. Half marks random differences; twice hides real ones."""
+"""Smaller relative changes are not marked."""
 
 
 def verdict(before: ResultFigure, after: ResultFigure) -> str:

@@ -19,7 +19,6 @@ from garrison.core.connect import open_blocking_socket
 from garrison.core.errors import Refused
 
 TIMEOUT_S = 60.0
-"""Half may end a run at a slow page instead of measuring it; twice delays the report of a console that hangs."""
 CERTIFICATE = "api/configuration/ssl/server.crt"
 FIRST_PASSWORDS = "api/configuration/security/first-passwords.txt"
 USER = "wazuh"

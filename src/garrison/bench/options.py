@@ -12,9 +12,8 @@ AGENT_PORT = 1514
 ENROLL_PORT = 1515
 CONSOLE_PORT = 8443
 MAX_AGENTS = 1_000_000
-"""Half refuses larger runs than today's; twice only accepts more typing errors."""
 MAX_RATE = 10_000_000.0
-"""Events or connections per second. Half still exceeds any manager; twice only accepts more typing errors."""
+"""Events or connections per second."""
 
 _SETTING = re.compile(r"[a-z_]{1,40}\.[a-z0-9_]{1,80}=\d{1,10}")
 

@@ -25,9 +25,7 @@ from garrison.core.process import python_command
 
 GARRISON = python_command("garrison.cli.main")
 START_TIMEOUT_S = 120.0
-"""Half may fail for a node with a large ruleset; twice delays the report of a node that hangs."""
 END_TIMEOUT_S = 60.0
-"""Half may kill a node that still writes alerts; twice delays the end of a run with a node that hangs."""
 ENGINE_PORTS = (1516, 1517)
 API_PORT = 55000
 NO_LIMIT = "access:\n  max_request_per_minute: 0\n"

@@ -9,8 +9,7 @@ from datetime import UTC, datetime
 from garrison.bench.load.lines import built_in
 
 SPAN_S = 23 * 3600.0
-"""All alerts must stay within the last day while a run lasts. Halved, charts are half empty; doubled, searches miss
-half of the alerts."""
+"""All alerts must stay within the last day while a run lasts."""
 MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 RULES = (
     (5501, 3, "PAM: Login session opened.", ["pam", "syslog", "authentication_success"]),

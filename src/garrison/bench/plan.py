@@ -16,20 +16,16 @@ from dataclasses import dataclass
 from garrison.core.errors import Refused
 
 RESERVED_FILES = 128
-"""Open files of a process besides its connections. Half may be too few; twice leaves fewer agents per process."""
+"""Open files of a process besides its connections."""
 
 AGENTS_PER_SOURCE = 500
-"""Managers serve agents by source address. Half gives each address fewer agents than in a usual network; twice makes the
-agents of one address wait longer for each other."""
+"""Managers serve agents by source address."""
 
 MAX_PROCESSES = 64
-"""Half refuses runs with a low limit of open files; twice takes more memory from the managers."""
 EVENTS_PER_PROCESS = 20_000
-"""Events per second that one process can send in time. Half starts more processes than needed; twice may send too
-slowly."""
+"""Events per second that one process can send in time."""
 
 AGENTS_PER_PROCESS = 15_000
-"""Half starts more processes than needed; twice may delay keepalives."""
 SOURCES = ipaddress.IPv4Address("127.90.0.1")
 """The first source address on loopback, away from the usual addresses of nodes."""
 

@@ -33,11 +33,9 @@ from garrison.bench.usage_reader import cpu_until_now, processes_of_home, read_u
 from garrison.core.errors import Refused
 
 IMPORT_FROM = 500
-"""More agents than this are imported into our own nodes as a key file. Half imports small runs too, which then do not
-test enrollment; twice makes the start of a run slower."""
+"""More agents than this are imported into our own nodes as a key file."""
 
 CONNECT_TIMEOUT_S = 3600.0
-"""Half may end the enrollment of very many agents; twice delays the report of a manager that hangs."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

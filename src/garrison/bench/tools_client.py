@@ -14,10 +14,8 @@ from garrison.cluster.rpc.nodes import ShowOwnStatus
 from garrison.core.errors import GarrisonError, Refused
 
 TOOL_TIMEOUT_S = 600.0
-"""Half may end a slow list of very many agents; twice delays the report of a tool that hangs."""
 IMPORT_TIMEOUT_S = 3600.0
-"""A hundred thousand agents take some minutes. Half may end a larger import; twice delays the report of one that
-hangs."""
+"""A hundred thousand agents take some minutes."""
 STATE = "var/run/wazuh-analysisd.state"
 
 _COUNT = re.compile(r"^events_(received|dropped)='([0-9]+)'", re.MULTILINE)

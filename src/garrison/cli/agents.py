@@ -21,7 +21,7 @@ COLUMNS = {
 }  # fmt: skip
 STATES = ("active", "pending", "disconnected", "never_connected")
 MAX_IDS_IN_CALL = 500
-"""Halved, large changes reach the rate limit of the API sooner; doubled, proxies refuse the long request line."""
+"""Agent ids in one call of the API, so that proxies accept the request line."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

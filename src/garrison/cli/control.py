@@ -44,21 +44,16 @@ AGENT_PARTS = ("wazuh-logcollector", "wazuh-agentd", "wazuh-execd")
 AGENT_STATE = "var/run/wazuh-agentd.state"
 
 START_TIMEOUT_S = 60.0
-"""Half reports a failure for a node that still loads a large ruleset; twice delays the report about a node that hangs."""
 ALONE_AFTER_S = 10.0
-"""Time until a node without a master is reported. Half may report an ordinary election; twice makes the operator wait
-longer before starting the next node."""
+"""Time until a node without a master is reported."""
 REFUSED_AFTER_S = 4.0
-"""Time that a refusal must last. Half may blame a node that first met the one member with a wrong key; twice delays the
-reason."""
+"""Time that a refusal must last."""
 MAX_REASON_LINES = 10
-"""Last lines of a process that ended. Half cuts a list of faults; twice buries the reason in a traceback."""
+"""Last lines of a process that ended."""
 STOP_TIMEOUT_S = 90.0
-"""The node reads the remaining events of its agents and writes the alerts before it ends. Half may kill a node with a
-slow disk; twice lets the restart of a hanging process take minutes."""
+"""The node reads the remaining events of its agents and writes the alerts before it ends."""
 LOCK_TIMEOUT_S = 60.0
-"""Time to wait for another control command. Half refuses while a slow node stops; twice delays the message about a
-command that hangs."""
+"""Time to wait for another control command."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

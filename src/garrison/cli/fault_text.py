@@ -14,9 +14,9 @@ from garrison.core.errors import Fault
 from garrison.core.log import printable
 
 MAX_SHOWN = 100
-"""Characters of the source line. Half may cut the part that explains the error; twice makes most terminals wrap."""
+"""Characters of the source line."""
 MAX_BEFORE = 40
-"""Characters before a mark far to the right. Half shows less context; twice leaves less room after the mark."""
+"""Characters before a mark far to the right."""
 INDENT = "    "
 
 

@@ -34,8 +34,7 @@ from garrison.wire.address import parse_registered
 from garrison.wire.names import is_valid_name
 
 MAX_ROWS_AT_ONCE = 2000
-"""Rows of the agent list that are built without a pause. Doubled, other tasks of the node wait for longer; halved, the
-list takes longer on a busy node."""
+"""Rows of the agent list that are built without a pause."""
 
 
 class AgentCommands:

@@ -38,8 +38,7 @@ from garrison.ingest.ports import AgentTraffic
 from garrison.wire import control
 
 MAX_RESPONSE_BYTES = 50_000
-"""Size of an active response with its arguments. Halved, large alerts are refused; doubled, the message no longer fits
-an agent's frame."""
+"""Size of an active response with its arguments."""
 
 
 RESTART = b'{"version":1,"origin":{"name":"","module":""},"command":"restart-wazuh0",' + (

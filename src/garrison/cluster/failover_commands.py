@@ -32,10 +32,10 @@ from garrison.core.errors import FabricError, Refused
 from garrison.core.rpc import A
 
 PART_WITHIN_S = 3.0
-"""Halved, a slow part is missing in the answer; doubled, the answer comes later while a node is down."""
+"""Time for one part of the report. A slower part is missing in the answer."""
 
 MAX_EVENTS = 200
-"""Halved, the history is shorter; doubled, the answer is longer."""
+"""Events in the history of the report."""
 
 
 class FailoverCommands:

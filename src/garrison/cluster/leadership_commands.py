@@ -20,7 +20,6 @@ from garrison.core.clock import Clock
 from garrison.core.errors import Refused
 
 CHECK_EVERY_S = 0.05
-"""Halved, waiting uses more processor time; doubled, the answer comes slightly later."""
 
 
 class LeadershipCommands:

@@ -29,7 +29,7 @@ from garrison.core.errors import ConfigError, Fault
 from garrison.core.log import printable
 
 MAX_PATTERN_BYTES = 20480
-"""Limit of stock agents. Half of it disables valid patterns; those agents ignore longer ones."""
+"""Limit of stock agents."""
 
 NO_COMMANDS = {"localfile": {"allow": False}}
 """Rules of an agent without `logcollector.remote_commands=1`."""

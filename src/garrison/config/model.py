@@ -31,12 +31,11 @@ class BalanceConfig:
 
     enabled: bool = False
     interval_s: int = 60
-    """Seconds between two checks; 10 to 86400. Half of it reacts sooner and measures twice as often."""
+    """Seconds between two checks; 10 to 86400."""
     tolerance_percent: int = 10
-    """Allowed distance of a node's load from the mean; 1 to 100. Half of it moves more agents; twice as much leaves more
-    uneven load."""
+    """Allowed distance of a node's load from the mean; 1 to 100."""
     batch_size: int = 20
-    """Agents that move at a time; 1 to 500. Half as many take twice as long; twice as many reconnect at once."""
+    """Agents that move at a time; 1 to 500."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -328,14 +327,12 @@ class InternalOptions:
     analysisd_log_fw: int = 1
     analysisd_default_timeframe_s: int = 360
     garrison_low_disk_mb: int = 64
-    """A node with less free space under logs/ takes no agents (ours); 0 disables the check. Half of it risks a full disk
-    sooner; twice as much refuses agents earlier."""
+    """A node with less free space under logs/ takes no agents (ours); 0 disables the check."""
     garrison_detection_memory_mb: int = 256
     """The memory of all counts, throttles, first-seen lines and stored logs (ours). When it is full, the senders with
     the largest shares lose their oldest entries, and the status names them."""
     garrison_admit_per_s: int = 250
-    """New agents that a node admits in a second (ours); 0: no limit. Half as many take twice as long after a restart;
-    twice as many load the node more."""
+    """New agents that a node admits in a second (ours); 0: no limit."""
     garrison_max_agents: int = 0
     """Maximum number of agents of a node (ours); 0: as many as its limit of open files allows."""
     garrison_agent_eps: int = 5000
@@ -386,7 +383,7 @@ class FeedsConfig:
     proxy_credentials: str = field(default="", repr=False)
     interval_s: int = 86400
     max_age_s: int = 14 * 86400
-    """Half reports sources that pause over holidays; twice leaves new CVEs unseen for a month. 0 means no limit."""
+    """0 means no limit."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -400,11 +397,11 @@ class HistoryConfig:
     """Limits of the daily files in `logs/alerts` and `logs/firewall`, and of those in `logs/archives`. None: they are
     kept as long as the history keeps alerts."""
     hosts_max_age_s: int = 90 * 86400
-    """Half forgets former states of hosts earlier; twice needs more disk on every trusted node."""
+    """Time for which former states of hosts are kept."""
     keeps_events: bool = True
     max_disk_percent: int = 20
     seal_after_s: int = 3600
-    """Half makes twice as many small files; twice doubles the time for which a record has no copy."""
+    """Time after which open records are sealed. Until then they have no copy."""
     copy_from: tuple[str, ...] = ()
     """The nodes of whose history this node keeps a copy."""
     bucket: HistoryBucketConfig | None = None

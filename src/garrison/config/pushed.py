@@ -25,7 +25,7 @@ AUTH_OPTIONS = (
 """Options of `<auth>` that can be pushed. Ports, addresses and files stay with each node."""
 
 MAX_BYTES = 64 * 1024
-"""Halving it may refuse the rules of a large site; doubling it makes each version in the cluster's store larger."""
+"""One pushed text. The cluster stores each version."""
 
 _ROOT = "ossec_config"
 _TAG = re.compile(r"<\s*([A-Za-z0-9_.-]{1,80})\s*>\s*[^<\s]")

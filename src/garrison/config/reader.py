@@ -24,7 +24,7 @@ _COMMENT = re.compile(rb"(?s:<!--.*?(?:-->|\Z))|^#[^\n<]*", re.MULTILINE)
 """A comment in XML or in the internal options."""
 
 MAX_REFUSALS = 20
-"""Reported errors of a pushed configuration. Half as many hide some; twice as many fill the status of a node."""
+"""Reported errors of a pushed configuration."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -20,13 +20,13 @@ from msgspec import Meta
 from garrison.config.xml import XmlElement, decode_xml
 
 MAX_SETTINGS = 5_000
-"""Half as many compare less of a large file by name; twice as many make the answer of a node larger."""
+"""Settings of one node that are compared by name."""
 
 MAX_VALUE = 2_000
-"""Characters of a value. Half as many replace more long values by their digest; twice as many make the answer larger."""
+"""Characters of a value."""
 
 MAX_PATH = 500
-"""Characters of a name. Half as many may cut two names to the same text; twice as many make the answer larger."""
+"""Characters of a name."""
 ROOT = "ossec_config"
 MASK = "*****"
 

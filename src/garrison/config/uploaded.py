@@ -14,7 +14,7 @@ from garrison.config.xml import XmlElement, decode_xml
 from garrison.core.errors import ConfigError, Fault, Refused
 
 MAX_SHOWN_FAULTS = 20
-"""Half as many take the author more uploads; twice as many exceed the length of an answer."""
+"""Diagnostics in the answer to an upload."""
 
 
 def check_upload(

@@ -21,16 +21,13 @@ from garrison.core.errors import ConfigError, Fault
 from garrison.core.log import printable
 
 MAX_BYTES = 1024 * 1024
-"""Halving it may refuse the configuration of a large site; doubling it doubles the time that a hostile file costs."""
+"""One configuration file. This and the next limits bound the cost of a hostile file."""
 
 MAX_DEPTH = 32
-"""Halving it still holds every known section; doubling it lets a hostile file nest deeper."""
 
 MAX_ELEMENTS = 20_000
-"""Half as many may refuse the configuration of a large site; twice as many take more memory for a hostile file."""
 
 MAX_ATTRIBUTES = 48
-"""Half as many still hold every known option; twice as many take more memory for a hostile file."""
 
 _DECLARATION = re.compile(r"\s{0,1000}<\?xml[^>]{0,1000}\?>")
 _BARE_AMPERSAND = re.compile(r"&(?!#?[0-9A-Za-z_.:-]{1,64};)")

@@ -13,8 +13,7 @@ from garrison.console.session import BrowserSession
 
 GOOD_S = 2.0
 MAX_BYTES = 16 << 20
-"""For all sessions together; the oldest answers are removed first. Half of it repeats more calls, and twice as much only
-uses more memory."""
+"""For all sessions together; the oldest answers are removed first."""
 
 
 class AnswerCache:

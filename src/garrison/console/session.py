@@ -15,11 +15,10 @@ from garrison.core.entropy import Entropy
 
 IDLE_S = 1800.0
 MAX_SESSIONS, MAX_OF_USER = 2000, 20
-"""Halved, a team that shares a user is logged out earlier; doubled, repeated log-ins take more memory."""
+"""Sessions of a node, and of one user. Beyond them, the oldest is logged out."""
 RENEW_AT = 2 / 3
 RIGHTS_S = 60.0
-"""Time until a user's rights are read again. Half of it needs more calls, and twice as much shows forbidden buttons for
-longer."""
+"""Time until a user's rights are read again."""
 
 
 @dataclass(slots=True, kw_only=True)

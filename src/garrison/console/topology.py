@@ -9,7 +9,7 @@ from typing import Any
 BOX_WIDTH, BOX_HEIGHT, GAP, ROW = 190.0, 74.0, 22.0, 124.0
 MAX_IN_ROW = 5
 MAX_DRAWN = 30
-"""Nodes in the picture. Halved, it is taller and hides more nodes; doubled, names are too small to read."""
+"""Nodes in the picture."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

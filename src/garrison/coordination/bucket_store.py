@@ -75,12 +75,10 @@ log = logging.getLogger(__name__)
 
 TOMBSTONE_S = 7 * 24 * 3600
 """Time for which the engine remembers a deleted key. A node that was away for longer cannot distinguish many deleted
-agents from lost ones, and asks the operator. Halved: nodes ask after a long weekend. Doubled: a site that removes
-thousands of agents a day keeps twice as many small entries."""
+agents from lost ones, and asks the operator."""
 
 MARKER_S = 60.0
-"""Time for which the engine remembers that an entry expired. Halved: a watch that was interrupted for longer reads more.
-Doubled: more small entries."""
+"""Time for which the engine remembers that an entry expired."""
 
 MAX_UNPACED_ENTRIES = 500
 """A watch that begins with more entries reads them in pages, so that leases pass between them on a slow link."""

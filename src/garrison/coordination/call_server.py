@@ -24,12 +24,10 @@ from garrison.core.tasks import TaskSet
 log = logging.getLogger(__name__)
 
 MAX_CALLS = 64
-"""Calls that are answered at the same time. Halved: busy nodes are refused more often. Doubled: more memory and work at
-once."""
+"""Calls that are answered at the same time."""
 
 MAX_GATEWAY_REQUESTS = 1024
-"""Requests of restricted nodes at the same time; most of them wait for changes. Halved: fewer restricted nodes can watch
-through one gateway. Doubled: more memory."""
+"""Requests of restricted nodes at the same time; most of them wait for changes."""
 
 GATEWAYS = "gates"
 """The queue group that spreads the first requests of restricted nodes over all gateways."""

@@ -17,7 +17,7 @@ from garrison.core.log import printable
 from garrison.core.rpc import decode, encode
 
 _MAX_TEXT = 2000
-"""Characters of a refusal. Halved, lists of faults are cut earlier; doubled, a peer can fill more of the log."""
+"""Characters of a refusal."""
 
 
 class CallRefusal(Struct, frozen=True, forbid_unknown_fields=True):

@@ -32,8 +32,7 @@ from garrison.core.tasks import Stop, first_of
 log = logging.getLogger(__name__)
 
 MAX_QUEUED = 4096
-"""Messages of a subscription that wait for their reader; the oldest is dropped. Halved: a short delay loses messages.
-Doubled: more memory behind a slow reader."""
+"""Messages of a subscription that wait for their reader; the oldest is dropped."""
 
 _TOPIC = "topic."
 """Prefix of all published subjects, so that none collides with a subject of the engine or of a call."""

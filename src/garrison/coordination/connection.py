@@ -39,24 +39,20 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 NO_MAJORITY_AFTER_S = 3.0
-"""Time without a successful write after which a node reports a lost majority. Halved: it is reported at each election of
-a leader. Doubled: the node serves agents for longer without knowing of the loss."""
+"""Time without a successful write after which a node reports a lost majority."""
 
 OWN_TRIES = 4
-"""Connection attempts in a row at the own member; the last one goes to any member. Halved: a member that restarts loses
-its node more often. Doubled: a node whose member is down finds another one later."""
+"""Connection attempts in a row at the own member; the last one goes to any member."""
 
 NEXT_MEMBER_AFTER_S = 0.05
 """The head start of a member before the next one is tried too. A handshake takes four round trips, so members of the
 same site win, and share the nodes at random."""
 
 OWN_MEMBER_STARTS_S = 15.0
-"""Time after the start in which a missing own member is not logged. Halved: a slow disk causes warnings at each start.
-Doubled: a member that does not start is reported later."""
+"""Time after the start in which a missing own member is not logged."""
 
 _RETRY_S = 0.2
-"""Pause before a watch begins again. Halved: a member that fails gets twice as many requests. Doubled: changes arrive
-later after an interruption."""
+"""Pause before a watch begins again."""
 
 
 class EngineConnection:

@@ -34,11 +34,9 @@ from garrison.core.rpc import (
 )
 
 MASTER_WITHIN_S = 12.0
-"""Time to wait for a master. Halved, an ordinary election makes commands fail; doubled, tools wait for longer when no
-master can be elected."""
+"""Time to wait for a master."""
 
 CHECK_EVERY_S = 0.1
-"""Halved, waiting commands use more processor time; doubled, they continue later after an election."""
 
 NOT_THE_MASTER, NO_MASTER = 3013, 3023
 API_CALL = "api_question"

@@ -31,35 +31,28 @@ from garrison.core.tasks import Stop, TaskSet, follow, keep_running, pause
 log = logging.getLogger(__name__)
 
 LEASE_S = 10.0
-"""Time to live of the entry. Halved: the entry expires before candidates may take it. Doubled: a node that returned
-the lease waits longer before it may hold it again."""
+"""Time to live of the entry."""
 
 HOLD_S = 4.0
-"""Time for which the master acts after its last renewal. Halved: a short delay of the engine ends its term. Doubled: it
-is longer than TAKE_AFTER_S, and two masters may act at once."""
+"""Time for which the master acts after its last renewal."""
 
 TAKE_AFTER_S = 5.5
-"""Silence after which a candidate takes the lease. Halved: it is shorter than HOLD_S, and two masters may act at once.
-Doubled: the cluster has no master for longer."""
+"""Silence after which a candidate takes the lease."""
 
 RENEW_S = 1.0
-"""Halved: twice as many writes. Doubled: fewer attempts before HOLD_S is over."""
+"""Time between two renewals, so that several attempts fit into HOLD_S."""
 
 LEADERS_EVERY_S = 5.0
-"""Interval at which the master moves stream leaders to other hosts. Halved: more requests. Doubled: a second host may be
-needed for writes for longer."""
+"""Interval at which the master moves stream leaders to other hosts."""
 
 TRY_WITHIN_S = 2.0
-"""Time for one attempt; the asked member may be lost. Halved: a slow disk costs the master its lease. Doubled: a
-second attempt comes too late to keep the lease."""
+"""Time for one attempt; the asked member may be lost."""
 
 CHECK_S = 0.5
-"""Interval at which a candidate checks the lease. Halved: twice as many checks. Doubled: a new master takes over
-later."""
+"""Interval at which a candidate checks the lease."""
 
 HEAD_START_S = 5.0
-"""Time in which only the first member may take the lease of a new cluster. Halved: a slow host loses it to another
-one. Doubled: a new cluster without its first member waits longer for a master."""
+"""Time in which only the first member may take the lease of a new cluster."""
 
 KEY = "master"
 OFFERED = "offered"

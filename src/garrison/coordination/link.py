@@ -19,18 +19,16 @@ from garrison.core.errors import FabricError
 from garrison.core.tasks import Stop
 
 MAX_VALUE_BYTES = 1 << 20
-"""Longest value of a bucket, message of a subject, and request or answer of a call. Files may be longer. Halved: the
-status of an agent with many labels is refused. Doubled: the engine refuses the messages."""
+"""Longest value of a bucket, message of a subject, and request or answer of a call. Files may be longer."""
 
 MAX_FILE_BYTES = 64 << 20
-"""Longest content of a file store. Halved: large shared files are refused. Doubled: more memory for each transfer."""
+"""Longest content of a file store."""
 
 MAX_KEY_BYTES = 512
-"""Longest key in UTF-8. Halved: long paths of shared files are refused. Doubled: the engine may refuse the subject."""
+"""Longest key in UTF-8."""
 
 MAX_TOGETHER = 900
-"""Keys in one `Bucket.write`; the engine takes 1,000. Halved: a mass enrollment needs twice as many commits. Doubled:
-the engine refuses the write."""
+"""Keys in one `Bucket.write`; the engine takes 1,000."""
 
 UNWATCHED = "~"
 """Prefix of keys that `watch` and `entries` skip; only `get` reads them."""

@@ -31,11 +31,9 @@ from garrison.core.entropy import Entropy
 from garrison.core.errors import EngineAway, FabricError, PeerError
 
 ANSWER_WITHIN_S = 5.0
-"""Halved: a slow member fails. Doubled: the operator waits longer for a lost one."""
 
 SILENT_AFTER_NS = 10 * 10**9
-"""Silence after which a member counts as offline, because the engine may have missed its shutdown. Halved: a slow
-network makes members look offline. Doubled: a lost member can be replaced later."""
+"""Silence after which a member counts as offline, because the engine may have missed its shutdown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

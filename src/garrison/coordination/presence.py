@@ -22,21 +22,19 @@ from garrison.core.tasks import Stop, TaskSet, first_of, follow, keep_running, p
 log = logging.getLogger(__name__)
 
 ENTRY_S = 10.0
-"""Halved: two missed refreshes make a node look dead. Doubled: a dead node looks alive for longer."""
+"""Time without a refresh after which a node counts as down."""
 
 REFRESH_S = 2.5
-"""Halved: twice as many writes. Doubled: one missed refresh may make a node look dead."""
+"""Time between two refreshes. A node may miss two of them within ENTRY_S."""
 
 CUT_OFF_AFTER_S = 6.0
 """A node that could not refresh its entry for this time counts itself as cut off, and balancers send it no new agents.
 It is longer than two refreshes."""
 
 RETRY_S = 1.0
-"""Halved: more load on an engine that is away. Doubled: the node returns later."""
 
 LEAVE_WITHIN_S = 2.0
-"""A node that stops waits this long for its last refresh, and then for the deletion. Halved: a slow engine keeps the
-entry until it expires. Doubled: a member without a majority stops later."""
+"""A node that stops waits this long for its last refresh, and then for the deletion."""
 
 
 class Presence:

@@ -29,21 +29,17 @@ from garrison.core.tasks import first_of
 T = TypeVar("T")
 
 OPERATION_TIMEOUT_S = 5.0
-"""Halved: slow disks cause failures. Doubled: callers wait longer for an engine that is away."""
+"""Time for one operation of the engine, including the write to its disks."""
 
 CONNECT_TIMEOUT_S = 4.0
-"""Halved: slow networks cannot connect. Doubled: a node tries the next member later."""
 
 READY_WAIT_S = 10.0
-"""Time to wait for a new bucket while the members elect a leader, which usually takes two to seven seconds. Halved:
-the first start of a cluster may fail. Doubled: a lost majority is reported later."""
+"""Time to wait for a new bucket while the members elect a leader, which usually takes two to seven seconds."""
 
 PING_INTERVAL_S = 4
-"""Halved: twice as many pings. Doubled: a silent loss of the connection is noticed later."""
 
 _LOSING_S = 15.0
-"""Time without any successful operation after which the node leaves a member. Halved: a long election causes needless
-reconnections. Doubled: a member with a full disk blocks its node for longer."""
+"""Time without any successful operation after which the node leaves a member."""
 
 NOT_TOGETHER = frozenset({10174, 10176, 10210})
 """The engine did not store a batch: the stream does not support it yet, its leader changed, or there are too many

@@ -25,19 +25,16 @@ from garrison.core.tasks import start
 log = logging.getLogger(__name__)
 
 HEARTBEAT_S = 1.0
-"""Interval of the engine's heartbeats. Halved: twice as many messages. Doubled: a lost consumer is noticed later."""
+"""Interval of the engine's heartbeats."""
 
 STALE_S = 3.5
-"""Silence after which a watch begins again; more than three heartbeats. Halved: short delays interrupt watches. Doubled:
-changes may arrive this much later after a silent loss."""
+"""Silence after which a watch begins again; more than three heartbeats."""
 
 _CONSUMER_IDLE_S = 15.0
-"""Time after which the engine deletes a consumer without a reader. Halved: a slow network may lose its watch. Doubled:
-dead consumers use memory for longer."""
+"""Time after which the engine deletes a consumer without a reader."""
 
 END_WITHIN_S = 0.25
-"""Wait for the deletion of a consumer, which a member without a majority never confirms. Halved: a node that stops may
-leave consumers until they expire. Doubled: each stage of the last member's stop takes as much longer."""
+"""Wait for the deletion of a consumer, which a member without a majority never confirms."""
 
 MAX_PLACEMENTS = 12
 """The engine puts a consumer on a random member. A reader of much data tries this often to get the member that it is

@@ -20,16 +20,13 @@ Message = tuple[str, bytes, dict[str, str]]
 """Subject, value and headers."""
 
 LEADER_PAUSES_S = (0.05, 0.1, 0.2, 0.4)
-"""Pauses between tries while a stream has no leader, because the master often asks a leader to step down. Halved: a write
-may fail during a change of the leader. Doubled: a write to a lost stream fails later."""
+"""Pauses between tries while a stream has no leader, because the master often asks a leader to step down."""
 
 _ANSWERED_S = 1.0
-"""Time to wait for an answer before the message is sent again. Halved: slow disks cause needless repeats. Doubled: a
-write that a leader lost takes longer."""
+"""Time to wait for an answer before the message is sent again."""
 
 _SENT_AGAIN = 2
-"""Short tries before the last long one. Halved: a second change of the leader may fail the write. Doubled: the last try
-has less time."""
+"""Short tries before the last long one."""
 
 
 async def store_messages(session: EngineSession, messages: Sequence[Message]) -> int:

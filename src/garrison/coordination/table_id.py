@@ -27,11 +27,10 @@ from garrison.core.errors import EngineAway, KeyTaken, PeerError, Refused, Wrong
 from garrison.core.rpc import Count, Document, convert, decode
 
 MAX_REPLACED = 100
-"""Halved: a node that was away for that many recoveries needs one of its own. Doubled: a slightly larger entry."""
+"""Former ids that a table remembers. A node that missed more recoveries needs one of its own."""
 
 MAX_REMOVED_SHARE = 0.1
-"""Share of all items that may vanish together. Halved: more clean-ups need a confirmation. Doubled: more is lost before
-the alarm."""
+"""Share of all items that may vanish together."""
 
 _ID = re.compile(r"[0-9a-f]{32}")
 

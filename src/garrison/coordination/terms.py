@@ -14,7 +14,7 @@ from garrison.core.errors import KeyTaken, PeerError
 
 BUCKET = "terms"
 MAX_KEPT = 200
-"""Halved: the history ends earlier. Doubled: each new term reads twice as many entries."""
+"""Terms in the history of masters."""
 
 How = Literal["free", "silence", "handed over"]
 

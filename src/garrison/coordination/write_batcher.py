@@ -22,7 +22,7 @@ from garrison.core.errors import Conflict, EngineAway, GarrisonError
 from garrison.core.tasks import TaskSet
 
 MANY_CALLERS = 8
-"""Halved: a few callers already wait for more. Doubled: a mass enrollment needs more commits."""
+"""After a write of this many callers, the next write waits the whole time for more."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)

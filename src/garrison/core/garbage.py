@@ -11,16 +11,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 COLLECT_AFTER = (50_000, 20, 50)
-"""Thresholds for `gc.set_threshold`. Events are analyzed by the hundred and free their objects without a collection.
-Half of the first value checks more of them for nothing; twice as much keeps cyclic garbage for longer."""
+"""Thresholds for `gc.set_threshold`. Events are analyzed by the hundred and free their objects without a collection."""
 
 MIN_GROWTH = 500
-"""New connections until the next freeze. Half as many freeze more often; twice as many leave more objects to
-collections."""
+"""New connections until the next freeze."""
 
 STEADY_SHARE = 0.02
-"""Growth in the last second, as a share of all new connections, below which the wave is over. Halving it freezes later;
-doubling it may freeze before the last connections arrive."""
+"""Growth in the last second, as a share of all new connections, below which the wave is over."""
 
 
 def collect_rarely() -> None:

@@ -20,18 +20,16 @@ from collections.abc import Awaitable, Callable
 from garrison.core.limits.pending_connections import PendingConnections
 
 MAX_ACCEPTED_AT_ONCE = 64
-"""Half as many let the kernel's queue grow when many agents connect; twice as many delay everything else on the loop."""
+"""Connections that are accepted in one turn of the event loop."""
 
 MAX_DELIVERED_AT_ONCE = 4
-"""Each begins a TLS handshake of about 1 ms. Half as many admit agents more slowly; twice as many delay everything else
-on the loop twice as long."""
+"""Each begins a TLS handshake of about 1 ms."""
 
 SWEEP_S = 1.0
-"""Interval of closing silent connections. Halving it checks twice as often; doubling it keeps them for up to 2 s
-more."""
+"""Interval of closing silent connections."""
 
 NO_FILES_PAUSE_S = 0.1
-"""Pause when no file descriptor is free. Halving it doubles the log lines; doubling it delays the next connection."""
+"""Pause when no file descriptor is free."""
 _OUT_OF_RESOURCES = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 _TEMPORARY = (errno.ECONNABORTED, errno.EPROTO, errno.EPERM)
 

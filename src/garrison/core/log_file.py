@@ -15,10 +15,10 @@ import threading
 from pathlib import Path
 
 MAX_WAIT_S = 0.25
-"""Halving it may let a reader miss the newest line on a busy host; doubling it blocks the node for longer."""
+"""Time for which a caller waits until its line is in the file."""
 
 MAX_WAITING_LINES = 10_000
-"""Half as many lose lines sooner while a disk hangs; twice as many take some megabytes more."""
+"""Lines that wait while the disk hangs."""
 
 FILE_MODE = 0o644
 

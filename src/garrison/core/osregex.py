@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 MAX_REREAD_BYTES: Final = 400_000
-"""Bytes that one OS_Regex search may read again. Halved: rare matches are missed; doubled: it may take 0.2 s."""
+"""Bytes that one OS_Regex search may read again."""
 
 MAX_BYTES = 20_480
 MAX_RESUME_POINTS: Final = 4

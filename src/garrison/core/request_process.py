@@ -15,7 +15,7 @@ from contextlib import suppress
 from garrison.core.process import die_with_parent, python_command
 
 END_WITHIN_S = 2.0
-"""Halved, a child that cleans up is killed more often. Doubled, a busy child delays a restart."""
+"""Time for a child to clean up before it is killed."""
 
 _LENGTH_BYTES = 4
 

@@ -25,8 +25,7 @@ PACKED = b"\0"
 """The first byte of an answer in MessagePack. No JSON text begins with it."""
 
 ANSWER_WITHIN_S = 5.0
-"""Usual time for another node's answer. Halved, a busy node seems to fail; doubled, a node that is down delays the
-caller for longer."""
+"""Usual time for another node's answer."""
 
 A = TypeVar("A")
 A_co = TypeVar("A_co", covariant=True)

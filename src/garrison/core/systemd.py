@@ -19,7 +19,6 @@ from garrison.core.tasks import TaskSet
 log = logging.getLogger(__name__)
 
 REPORT_EVERY_S = 1.0
-"""Halved, an idle service wakes up twice as often; doubled, `systemctl start` returns later."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,11 +20,10 @@ T = TypeVar("T")
 
 FIRST_AGAIN_S = 1.0
 MAX_AGAIN_S = 60.0
-"""Pause before a failed task starts again. Halving it doubles the tracebacks of a lasting error; doubling it doubles
-the time without the task after the error is gone."""
+"""Pause before a failed task starts again."""
 
 WATCH_AGAIN_S = 1.0
-"""Halved, an engine without a majority gets twice as many requests; doubled, tables stay stale longer after an outage."""
+"""Pause before a failed watch begins again."""
 
 
 class Stop:

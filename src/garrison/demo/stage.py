@@ -14,10 +14,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 MAX_LINES_SHOWN = 40
-"""Half cuts tables of the demonstration; twice lets one output fill the screen."""
 TIMEOUT_S = 120.0
-"""Limit of each wait, far above the usual time. Half may fail on a slow computer; twice delays the report of a
-failure."""
+"""Limit of each wait, far above the usual time."""
 
 
 class DemoFailed(Exception):

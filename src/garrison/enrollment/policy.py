@@ -19,16 +19,13 @@ NO_MASTER = "Cannot comunicate with master"
 TOO_MANY_WRONG = "Too many wrong passwords from this address"
 
 MAX_WRONG_PASSWORDS = 30
-"""Halving it refuses a whole site behind one address for a few misconfigured agents; doubling it helps an attacker to
-guess."""
+"""Wrong passwords after which an address is refused for a while. A whole site may share that address."""
 
 NEXT_TRY_S = 2.0
-"""An attacker has 43,000 tries a day. Halving it doubles them; doubling it refuses a site for longer after its
-mistake."""
+"""An attacker has 43,000 tries a day."""
 
 MAX_GUESSING_SOURCES = 4096
-"""Addresses that are remembered, 100 bytes each; the oldest is forgotten first. Halving it helps an attacker with many
-addresses; doubling it needs more memory."""
+"""Addresses that are remembered, 100 bytes each; the oldest is forgotten first."""
 
 
 def check_groups_exist(request: EnrollRequest, group_exists: Callable[[str], bool]) -> None:

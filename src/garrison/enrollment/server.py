@@ -44,34 +44,28 @@ from garrison.wire.names import EnrollRefusal
 from garrison.wire.proxy_header import PROXY_BEGINS, HeaderReader, is_trusted
 
 MAX_SILENT = 8192
-"""Halving it lets 400 silent connections a second drop slow clients; doubling it needs 10 MB more."""
+"""Connections that have sent nothing yet."""
 
 MAX_CLIENTS = 16_384
-"""Clients at a time, a few kB and one open file each. Halving it leaves more of a large fleet in the kernel's queue;
-doubling it needs twice the memory and files."""
+"""Clients at a time, a few kB and one open file each."""
 
 MAX_SERVED = 64
-"""Halving it leaves the engine idle at times; doubling it is not faster, and each client waits longer for the
-engine."""
+"""Enrollments that are served at the same time. More are not faster, because they wait for the engine."""
 
 BACKLOG = 4096
-"""Connections that the kernel keeps until they are accepted. Halving it drops some of a large fleet; doubling it
-changes nothing where the kernel's own limit is lower."""
+"""Connections that the kernel keeps until they are accepted."""
 
 WITHIN_S = 10.0
-"""Time for the handshake and the request line. Halving it refuses clients on slow lines; doubling it lets silent
-clients keep their slots longer."""
+"""Time for the handshake and the request line."""
 
 CROWDED_S = 5.0
-"""The same while other clients wait. Halving it refuses busy hosts; doubling it delays the waiting clients."""
+"""The same while other clients wait."""
 
 DELIVERED_WITHIN_S = 5.0
-"""Time for the client to close after its reply. Halving it misses the confirmation on slow lines; doubling it keeps
-connections that hang."""
+"""Time for the client to close after its reply."""
 
 CHECK_PASSWORD_EVERY_S = 5.0
-"""The master replaces a deleted password file within this time. Halving it reads the file's state twice as often;
-doubling it refuses agents longer."""
+"""The master replaces a deleted password file within this time."""
 
 CUT_OFF_CLOSED_S = 65.0
 """A node that is cut off closes the port for at most this time after a failed enrollment, so that a balancer passes the

@@ -18,11 +18,10 @@ if TYPE_CHECKING:
     from garrison.filesync.sync import SharedFiles
 
 PUBLISHED_WITHIN_S = 4.0
-"""Time for the engine to take a change. Halved: changes fail during an election of a leader. Doubled: another node that
-forwarded the request stops waiting before the answer."""
+"""Time for the engine to take a change."""
 
 PUBLISH_AGAIN_S = 0.2
-"""Pause between two tries. Halved: twice as many comparisons of the disk. Doubled: the answer comes later."""
+"""Pause between two tries."""
 
 
 class SharedFileChanges:

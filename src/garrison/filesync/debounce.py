@@ -15,8 +15,7 @@ from garrison.filesync.manifest import Tree
 GROUPS = "etc/shared/"
 
 MAX_QUIET_TIMES = 6
-"""Longest delay of an edited folder, in quiet periods. Halved: a slow copy is cut in two. Doubled: a file that
-changes all the time delays the others for longer."""
+"""Longest delay of an edited folder, in quiet periods."""
 
 
 def group_of(path: str) -> str:

@@ -21,7 +21,7 @@ from garrison.wire.merged import exclusion_reason
 AR_CONF = "etc/shared/ar.conf"
 
 MAX_BUNDLES = 4096
-"""Bundles in memory, one for each list of groups. Halved: bundles are generated more often. Doubled: twice the memory."""
+"""Bundles in memory, one for each list of groups."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -55,7 +55,7 @@ MAX_PART_BYTES = 200
 """Length of one folder or file name. The disk allows 255, and a file that is being written has a longer name."""
 
 MAX_FILE_BYTES = 32 * 1024 * 1024
-"""Halved, large lists are not shared; doubled, each transfer takes twice the memory."""
+"""A larger file is not shared, and the status names it."""
 
 _PART = re.compile(
     r"[A-Za-z0-9_@+=,:;!()\[\]{}~#%$&'^ \u0080-\U0010ffff-]"

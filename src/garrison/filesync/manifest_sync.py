@@ -22,9 +22,8 @@ from garrison.filesync.manifest import SharedItem
 from garrison.filesync.planner import SharedPlanner
 
 WHOLE_WITHIN_S = 10.0
-"""Time to wait for the rest of a version after its last file. A master that ended while it published, or one of an older
-release, never writes the end. Halved: a version with large files may be cut in two. Doubled: each change by an older
-master arrives later."""
+"""Time to wait for the rest of a version after its last file. A master that ended while it published, or one of an
+older release, never writes the end."""
 
 log = logging.getLogger(__name__)
 

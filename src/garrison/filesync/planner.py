@@ -17,8 +17,7 @@ from garrison.filesync.manifest import DeleteFile, PublishFile, SharedItem, Step
 RECOVER = "run garrison cluster recover --dry-run, then garrison cluster recover"
 
 MAX_DELETED_BY_HAND = 10
-"""Files that an operator may always delete together on the master's disk. Halved: small clean-ups need a confirmation.
-Doubled: a small cluster loses more before the alarm."""
+"""Files that an operator may always delete together on the master's disk."""
 
 
 def held_back(steps: Sequence[Step], moving: set[str]) -> set[str]:

@@ -20,7 +20,7 @@ _DIGEST = re.compile(r"(?<!\w)[0-9a-f]{64}(?!\w)")
 _NONE = "-"
 """Stands for tags that match no file."""
 MAX_TAGS = 16
-"""Halved: a client with many cached versions may be refused. Doubled: a longer header is searched."""
+"""Entity tags of one conditional request."""
 
 
 def wanted_by(headers: Mapping[str, str]) -> tuple[str, ...]:

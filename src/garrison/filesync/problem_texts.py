@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from garrison.core.log import printable
 
 MAX_NAMED = 3
-"""Paths in one text. Halved: the operator has to read the log more often. Doubled: the status is hard to read."""
+"""Paths in one text."""
 
 
 def problem_texts(

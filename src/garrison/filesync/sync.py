@@ -45,19 +45,18 @@ from garrison.filesync.problem_texts import problem_texts
 from garrison.filesync.step_store import StepStore, WriteFaults
 
 ROUND_S = 2.0
-"""Halved: twice as many scans of the disk. Doubled: edits by hand reach the agents later."""
+"""Time between two scans of the disk."""
 
 BASE_FILE = "queue/shared-base.json"
 
 MAX_LOGGED = 50
-"""Files that one round names in the log. Halved: an operator sees fewer causes. Doubled: a bad folder fills the log."""
+"""Files that one round names in the log."""
 
 ARRIVES_WITHIN_S = 4.0
 """Time for a confirmed change to reach this node, also over a slow link. After it, the caller may read the old file."""
 
 FINISH_WITHIN_S = 2.0
-"""Time for the last edits of a master that stops. Halved: they may be lost with a slow engine. Doubled: a node without a
-majority stops later."""
+"""Time for the last edits of a master that stops."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -22,12 +22,11 @@ from garrison.filesync.manifest import SharedItem
 
 BUCKET = "versions"
 MAX_KEPT = 20
-"""Former contents of one file. Halved: an operator can go back less far. Doubled: twice the disk space."""
+"""Former contents of one file."""
 MAX_KEPT_BYTES = 64 * 1024 * 1024
-"""Size of all former contents of one file; the last one is kept whatever its size. Halved: large files have fewer
-versions. Doubled: twice the disk space."""
+"""Size of all former contents of one file; the last one is kept whatever its size."""
 MAX_GONE = 200
-"""Deleted files that can still be restored. Halved: they are lost earlier. Doubled: twice the disk space."""
+"""Deleted files that can still be restored."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,7 +14,7 @@ from garrison.history.segments import MAX_MS, Kind
 
 TEXT, TEXTS = "VARCHAR", "VARCHAR[]"
 MAX_OBJECT_BYTES = 16 << 20
-"""DuckDB's buffer for one line. Half cannot hold the longest block of `source_logs`; twice takes more memory."""
+"""DuckDB's buffer for one line."""
 
 
 class CopiedColumn(NamedTuple):

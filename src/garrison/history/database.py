@@ -19,8 +19,7 @@ from garrison.history.folder_store import ROOT
 from garrison.history.text import to_engine_text
 
 MAX_MEMORY = "384MB"
-"""With Python and the libraries, a process stays under 512 MB. Half fails on counts of many different values; twice takes
-memory from the node."""
+"""With Python and the libraries, a process stays under 512 MB."""
 _SETTINGS = {
     "threads": "1",
     "temp_directory": "",

@@ -27,11 +27,11 @@ from garrison.history.upkeep_store import own_surveys, tidy
 log = logging.getLogger(__name__)
 
 POLL_S = 15.0
-"""Half starts twice as many sealers on a busy node; twice lets searches parse more JSON there."""
+"""Time between two looks for records that are due for sealing."""
 SURVEY_S = 300.0
-"""Time between rounds while the log files hardly grow. Half lists all files twice as often; twice repairs later."""
+"""Time between rounds while the log files hardly grow."""
 MAX_CHILD_S = 3600.0
-"""Half may end the sealing of a large file on a busy host; twice waits longer for a process that hangs."""
+"""Time after which a child that seals or uploads is killed."""
 NICE = 15
 
 

@@ -12,11 +12,10 @@ from garrison.history.segments import DAY_MS, Segment, by_source, current, lost
 from garrison.history.source_logs import SourceLogFile, log_paths, read_log
 
 SLACK_MS = 300_000
-"""The delay between an event and its line in a log file. Half may miss unsealed records of a busy node; twice reads more
-blocks for each search."""
+"""The delay between an event and its line in a log file."""
 LONGEST_DAY_MS = 25 * 3_600_000
 MAX_BATCH = 16
-"""Segments in one statement. Half runs twice as many statements; twice loses more work at a time limit."""
+"""Segments in one statement."""
 
 
 class HistoryPart(NamedTuple):

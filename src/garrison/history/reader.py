@@ -29,9 +29,9 @@ from garrison.history.text import from_engine_text
 
 Row = tuple[Any, ...]
 BATCH_ROWS = 500
-"""Half makes twice as many calls; twice holds more records in memory."""
+"""Records that are fetched from the database at once."""
 MAX_LOCKED = 256
-"""Files of the spool that a reader keeps. Half may miss events of a long backlog; twice may use up its descriptors."""
+"""Files of the spool that a reader keeps."""
 _OF_AGENTS = '"agent.id" IN (SELECT unnest(?::VARCHAR[]))'
 
 

@@ -10,8 +10,7 @@ from garrison.config.model import HistoryConfig, RetentionConfig
 from garrison.history.segments import DAY_MS, KINDS, Kind
 
 MAX_PAUSE_MS = 30 * DAY_MS
-"""A longer time without any record counts as no time, because the clock may have jumped. Half keeps the records of a
-quiet node too long; twice lets a wrong clock delete two months."""
+"""A longer time without any record counts as no time, because the clock may have jumped."""
 
 
 class StoredFile(NamedTuple):

@@ -32,9 +32,9 @@ from garrison.history.source_logs import BLOCK_BYTES, SourceLogFile
 from garrison.history.text import address_words, words_of
 
 MAX_MEMORY = "512MB"
-"""Half cannot sort a whole segment, so that segments become small; twice takes memory from the node."""
+"""Memory of the database, which must sort a whole segment."""
 MAX_WORDS = 300_000
-"""A segment with more words has no list of them. Half makes more searches read all texts; twice takes more memory."""
+"""A segment with more words has no list of them."""
 WRITING = ".writing"
 
 _FORMAT = (

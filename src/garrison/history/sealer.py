@@ -16,8 +16,7 @@ from garrison.history.seal_store import merge, seal
 from garrison.history.upkeep_store import own_surveys
 
 MAX_ROUND_S = 60.0
-"""No further file is begun after this time. Half starts more processes for a backlog; twice lets old alerts delay the new
-ones, and the deletion, for longer."""
+"""No further file is begun after this time."""
 
 
 def seal_due(logs: Path, now_ms: int, seal_after_s: int) -> Iterator[str]:

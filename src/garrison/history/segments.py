@@ -26,13 +26,11 @@ MAX_MS = 9_999_999_999_999
 NO_END = 1 << 59
 """The end of a compressed file, whose length is unknown until it is read."""
 SEAL_BYTES = 32 << 20
-"""Open bytes of a log file that are sealed without waiting. Half makes twice as many files; twice lets each search parse
-twice as much JSON."""
+"""Open bytes of a log file that are sealed without waiting."""
 MAX_SEGMENT_BYTES = 112 << 20
-"""Bytes of a log file in one segment. Half makes long searches open twice as many files; twice doubles the memory of
-sealing."""
+"""Bytes of a log file in one segment."""
 MAX_SMALL = 12
-"""Small segments in a row that are merged without waiting. Half rewrites records more often; twice opens more files."""
+"""Small segments in a row that are merged without waiting."""
 
 _NAME = re.compile(
     r"(\d{13})-(\d{13})-(\d{1,12})-(\d{1,12})-([0-9a-f]{16})-(\d{1,18})-(\d{1,18})-([0-9a-f]{8})\.(parquet|damaged|gone)",

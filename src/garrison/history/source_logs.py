@@ -24,9 +24,9 @@ from garrison.history.segments import MAX_MS, NO_END, Kind, Segment, gaps
 
 STREAMS = {"alerts": ALERTS_JSON, "events": EVENT_SPOOL}
 BLOCK_BYTES = 4 << 20
-"""Half runs twice as many statements over an open file; twice takes more memory."""
+"""Bytes of an open log file that one statement reads."""
 MAX_LINE_BYTES = 4 << 20
-"""Longer lines may count as damaged. Half may refuse an alert with many large logs; twice takes more memory."""
+"""Longer lines may count as damaged."""
 HEAD_BYTES = 4096
 """The part of the first line that names a file. A change gives files new names, so that they are sealed twice."""
 

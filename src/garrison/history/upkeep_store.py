@@ -34,8 +34,7 @@ log = logging.getLogger(__name__)
 MERGED_BYTES = {"alerts": MAX_SEGMENT_BYTES, "events": SEAL_BYTES}
 """Events are many and seldom searched, so only their small segments are written a second time."""
 QUIET_MS = 60_000
-"""A log file is closed after this time without a write and without its link. Half may meet a writer on a slow disk; twice
-keeps sealed events as JSON for longer."""
+"""A log file is closed after this time without a write and without its link."""
 
 
 class FolderSurvey:

@@ -20,8 +20,7 @@ from garrison.hosts.tables import SCA_CHECKS, SCA_POLICIES
 log = logging.getLogger(__name__)
 
 MAX_STEPS = 500_000
-"""Steps of SQLite for one query. Halved: the largest policies are not recalled. Doubled: a hostile agent delays the
-analysis for longer."""
+"""Steps of SQLite for one query."""
 
 
 class StoredStates:

@@ -30,30 +30,26 @@ from garrison.ingest.tcp_peer import Peer, PeerHost, TcpPeer
 from garrison.registry.model import Agent
 
 MAX_UNIDENTIFIED = 8192
-"""Half of it drops agents when a whole fleet connects at once; twice gives an attacker more memory and open files."""
+"""Connections whose agent is not known yet."""
 
 MAX_UNIDENTIFIED_OF_SOURCE = 4096
 """The same for one source address. It may be a balancer with thousands of agents, which connect within a second."""
 
 MAX_UNIDENTIFIED_BYTES = 8 * 1024 * 1024
-"""Half of it drops agents with slow lookups under load; twice gives an attacker more memory."""
+"""Data of all those connections together."""
 
 UNIDENTIFIED_FOR_S = 60.0
-"""Half of it drops agents on slow lines before they are known; twice keeps silent connections longer."""
+"""Time for a connection to prove its agent."""
 
 CLAIM_WITHIN_S = 2.0
-"""Time for the answer of the agent's last node. Half of it may take an agent that is still connected there; twice delays
-agents whose node is gone."""
+"""Time for the answer of the agent's last node."""
 
 RELEASED_WITHIN_S = 4.5
-"""Time for another node or process to check the agent's former connection. Half of it is shorter than a check, so that
-returning agents are refused; twice keeps copies of a key waiting longer."""
+"""Time for another node or process to check the agent's former connection."""
 
 RETRY_EVERY_S = 0.5
-"""Half of it doubles the questions to other nodes; twice delays agents whose former connection was cut."""
 
 ADMIT_EVERY_S = 0.02
-"""Half of it wakes the event loop twice as often while agents wait; twice admits them in larger groups."""
 
 MOVED = "this agent is moved to another node"
 SHUT = "this node takes no agents now"

@@ -26,17 +26,15 @@ from garrison.wire import control, merged
 
 NAME = "merged.mg"
 BURST = 8
-"""Chunks sent in one turn. Halving it needs more turns for each bundle; doubling it delays the events of other
-agents."""
+"""Chunks sent in one turn."""
 
 MAX_AT_ONCE = 32
-"""Agents that get chunks in one turn. Halving it takes longer for a large group; doubling it delays events longer."""
+"""Agents that get chunks in one turn."""
 
 UDP_FIRST_CHUNKS = 32
 UDP_NEXT_CHUNKS = 31
 UDP_PAUSE_S = 1.0
-"""Over UDP a pause follows each group of chunks. Halving it may overflow the agent's receive buffer; doubling it
-doubles the time of a transfer."""
+"""Over UDP a pause follows each group of chunks."""
 
 MAX_STALL_S = 60.0
 """A transfer without progress for this time ends with warning 1246."""

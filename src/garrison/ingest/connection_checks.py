@@ -18,8 +18,7 @@ from garrison.ingest.agent_requests import FAILURES, Requests
 from garrison.ingest.tcp_peer import Peer
 
 ANSWER_WITHIN_S = 3.5
-"""Time for five attempts of the kernel. Halving it cuts agents on lossy lines; doubling it delays agents that
-return."""
+"""Time for five attempts of the kernel."""
 
 
 async def agent_answers(ask: Callable[[str, bytes], Coroutine[None, None, bytes]], clock: Clock) -> bool:

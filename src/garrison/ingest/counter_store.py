@@ -23,12 +23,10 @@ from garrison.ingest.tcp_peer import Peer
 from garrison.wire.counters import LOCAL_END, START, WRAP, Counters, decode_counters, encode_counters
 
 BLOCK = 2000
-"""Messages between two writes of the file. Halving it writes twice as often; doubling it skips more numbers after a
-crash."""
+"""Messages between two writes of the file."""
 
 MAX_WRITTEN_AT_ONCE = 200
-"""Files written each second, about 10 ms. Halving it takes longer after many agents left; doubling it delays the event
-loop."""
+"""Files written each second, about 10 ms."""
 
 log = logging.getLogger(__name__)
 

@@ -21,17 +21,16 @@ from enum import Enum, auto
 from typing import Generic, TypeVar
 
 HALF_CLOSE_AFTER_S = 3.0
-"""Halving it interrupts agents that are about to close; doubling it delays the move of older agents."""
+"""Time for an agent to leave before the node closes its own direction."""
 
 CLOSE_AFTER_S = 13.0
-"""Halving it loses the data of agents on slow lines; doubling it delays a drain by agents that hang."""
+"""Time for an agent's last data to arrive."""
 
 CLOSE_AT_LAST_S = 60.0
-"""Halving it loses messages that wait for a slow engine; doubling it delays a drain while the engine is away."""
+"""Time after which the connection ends, even if its messages still wait for the engine."""
 
 MAX_TURNED_AWAY = 100_000
-"""Refused agents that are remembered. Halving it lets some of a large fleet return too early; doubling it doubles the
-memory."""
+"""Refused agents that are remembered."""
 
 P = TypeVar("P")
 

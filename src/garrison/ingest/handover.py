@@ -29,17 +29,15 @@ from garrison.wire import control, receipts
 ENDING = "this node ends"
 
 LINGER_FOR_S = 5.0
-"""Time for a peer to receive the last message before its connection is aborted. Halving it cuts off peers on slow
-lines; doubling it keeps the sockets of peers that do not read."""
+"""Time for a peer to receive the last message before its connection is aborted."""
 
 END_WITHIN_S = 10.0
-"""Longest time that a server reads while it ends. Halving it may cut off agents under load; doubling it delays each
-restart."""
+"""Longest time that a server reads while it ends."""
 
 CHECK_AT_END_S = 0.01
 MAX_QUIET_CHECKS = 100
 """An agent that sends nothing during so many checks has sent everything: it closes within a round trip of our end of
-the connection. Halving it may lose events on slow lines; doubling it delays the restart where an agent hangs."""
+the connection."""
 
 log = ProgramAdapter(__name__, "wazuh-remoted")
 

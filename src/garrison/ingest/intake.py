@@ -27,24 +27,20 @@ from garrison.registry.model import Agent
 from garrison.wire.agent_message import PONG
 
 MAX_FULL_S = 10.0
-"""Time without room for events until agents are handed over. Halving it moves agents after a short peak of load;
-doubling it leaves them longer on a node that cannot serve them."""
+"""Time without room for events until agents are handed over."""
 
 GATHER_FOR_S = 0.025
-"""Reads are collected for this time. Halving it costs more processor time for each event, because each step finds the
-processor's caches full of the others; doubling it delays every alert and answer."""
+"""Reads are collected for this time."""
 
 MAX_GATHERED = 512
-"""Peers or events that are processed together. Halving it loses part of that saving; doubling it blocks the loop
-longer."""
+"""Peers or events that are processed together."""
 
 MAX_RECEIVED_BYTES = 1 << 20
-"""Data that waits to be processed. Halving it ends the collecting sooner under load; doubling it needs more memory."""
+"""Data that waits to be processed."""
 
 MAX_UDP_OVERFLOW_BYTES = 16 << 20
 """Events over UDP that are still taken without room, because their agents cannot be slowed down. It covers MAX_FULL_S
-at 2,500 events a second. Halving it loses events of smaller fleets; doubling it needs more memory while a disk
-fails."""
+at 2,500 events a second."""
 
 EVENT_OVERHEAD_BYTES = 512
 """Memory of an event beside its text."""

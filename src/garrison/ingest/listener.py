@@ -17,15 +17,13 @@ from garrison.ingest.tcp_peer import PeerHost, TcpPeer
 from garrison.ingest.udp_peer import UdpPeers
 
 RESERVED_FILES = 256
-"""Open files for everything but agents. Halving it may fail to open logs and streams under load; doubling it admits
-fewer agents."""
+"""Open files for everything but agents."""
 
 BACKLOG = 4096
-"""Connections that the kernel keeps until they are accepted. Halving it drops some when a large fleet returns at once;
-doubling it changes nothing where the kernel's own limit is lower. The reference has 128."""
+"""Connections that the kernel keeps until they are accepted. The reference has 128."""
 
 UDP_RECEIVE_BYTES = 4 * 1024 * 1024
-"""Halving it loses datagrams in shorter peaks; doubling it needs more kernel memory."""
+"""The kernel's buffer for peaks of datagrams."""
 
 
 def max_connections() -> int:

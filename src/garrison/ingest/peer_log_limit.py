@@ -14,13 +14,12 @@ from garrison.core.limits.rate import RateLimit
 from garrison.wire.address import host_prefix
 
 SUMMARIZE_EVERY_S = 60.0
-"""Halving it writes twice as many summaries; doubling it shows a flood later."""
 
 MAX_OF_KIND = 20
-"""Lines of one kind in a minute. Half of it hides agents that an operator looks for; twice as many hide other lines."""
+"""Lines of one kind in a minute."""
 
 MAX_KINDS = 100
-"""Halving it leaves some kinds out of the summaries; doubling it makes a flood of different lines longer in the log."""
+"""Kinds of suppressed lines that a summary tells apart."""
 _KIND = re.compile(r"(?:\(\d+\): )?[^'\[\d(]*")
 
 

@@ -11,8 +11,7 @@ from garrison.ingest.wal import EventJournal
 from garrison.wire.receipts import RECEIPT
 
 MAX_CHECKPOINTS = 256
-"""Checkpoints that wait for the alert files. Half repeats more events after a kill under load; twice takes more memory
-while a disk hangs."""
+"""Checkpoints that wait for the alert files."""
 
 
 class EventReceipts:

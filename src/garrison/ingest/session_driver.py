@@ -29,8 +29,7 @@ from garrison.wire.counters import Counters
 from garrison.wire.proxy_header import is_trusted
 
 MAX_RANDOM_NUMBERS = 512
-"""Random numbers for message headers that are fetched at once. Halving it asks the kernel twice as often; doubling it
-keeps another kilobyte."""
+"""Random numbers for message headers that are fetched at once."""
 
 STRICT, QUESTION = 1, 2
 """Values of `remoted.verify_msg_id`; 0 checks no counters."""

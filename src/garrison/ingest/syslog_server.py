@@ -29,30 +29,24 @@ from garrison.ingest.tcp_peer import dropped_datagrams
 from garrison.wire.syslog_frame import MAX_MESSAGE_BYTES, Framing, SyslogStream, messages_of
 
 MAX_CONNECTIONS = 4_096
-"""Halving it refuses senders of a large site; doubling it needs more memory and open files."""
 
 MAX_OF_SOURCE = 256
-"""Connections of one address. Halving it refuses senders behind one balancer; doubling it lets one host use more of
-all."""
+"""Connections of one address."""
 
 MAX_DATAGRAMS = 128
-"""Datagrams read in one turn of the event loop. Halving it reads slower in a peak; doubling it delays everything
-else."""
+"""Datagrams read in one turn of the event loop."""
 
 CHECK_AT_END_S = 0.01
 MAX_CHECKS_AT_END = 100
-"""Senders are read for this long after the stop. Halving it may lose the data of slow senders; doubling it delays each
-restart while a sender goes on sending."""
+"""Senders are read for this long after the stop."""
 
 REPORT_EVERY_S = 10.0
-"""Halving it writes up to twice as many log lines about losses; doubling it shows a loss later."""
 
 SILENCE_S = 1.0
-"""A silence that ends a message without a delimiter. Halving it may cut a line in two on a slow network; doubling it
-delays such messages by another second."""
+"""A silence that ends a message without a delimiter."""
 
 MAX_KNOWN_FRAMINGS = 10_000
-"""Half of it repeats log lines earlier where more senders than that connect; twice as many need another megabyte."""
+"""Senders whose framing is remembered, so that it is logged once."""
 
 NOBODY_ALLOWED = (
     "No IP or network allowed in the access list for syslog. Port %d is not opened: add <allowed-ips>."

@@ -34,7 +34,7 @@ from garrison.core.tasks import first_of, start
 JOURNAL_FORMAT = 1
 
 SEGMENT_BYTES = 256 << 10
-"""Half creates files twice as often; twice keeps more finished records, and makes a fatal event harder to find."""
+"""One file of the log. Small files make an event that kills the process easier to find."""
 
 MAX_UNRELEASED_BYTES = 8 << 20
 """Data of one writer whose events are not written yet. The node then reads no more until half of it is written."""
@@ -47,11 +47,10 @@ RETRY_S = 10.0
 """Pause after a failed write, before the journal tries that folder again."""
 
 CHECK_EVERY_S = 1.0
-"""Time between checks that the open file still exists. Half takes more system calls; twice leaves more events without
-the journal."""
+"""Time between checks that the open file still exists."""
 
 SYNC_EVERY_S = 0.025
-"""Half syncs the disk twice as often; twice loses more events in a power failure."""
+"""Time between two syncs. A power failure loses the events since the last one."""
 
 _HEADER, _RECORD = struct.Struct("<IIII"), struct.Struct("<II")
 

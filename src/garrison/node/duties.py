@@ -8,8 +8,7 @@ from garrison.core.clock import Clock
 from garrison.core.tasks import Stop, keep_running
 
 SHOWN_FOR_S = 600.0
-"""The status shows a failure for this time. Halved, a rare fault may be missed; doubled, a warning stays after it has
-lost its use."""
+"""The status shows a failure for this time."""
 
 
 class SupervisedParts:

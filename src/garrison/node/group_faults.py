@@ -20,11 +20,9 @@ from garrison.config.reader import load_text
 from garrison.core.errors import ConfigError
 
 CHECK_EVERY_S = 10.0
-"""Halved, the files of all groups are checked twice as often; doubled, a fault is reported later."""
 
 MAX_SHOWN = 5
-"""Files that are named one by one. Halved, more faults must be searched with a command; doubled, the status is
-longer."""
+"""Files that are named one by one."""
 
 log = logging.getLogger(__name__)
 

@@ -29,22 +29,18 @@ from garrison.node.group_faults import CHECK_EVERY_S
 log = logging.getLogger(__name__)
 
 READY_WITHIN_S = 45.0
-"""Time to load the data of the cluster. Halved, a slow start opens the ports before all agents are known; doubled,
-agents wait for longer when data is missing."""
+"""Time to load the data of the cluster."""
 
 ALONE_AFTER_S = 5.0
-"""A node that knows agents waits this long for a master. Halved, an ordinary election may end the wait; doubled, agents
-are kept out for longer when most members are down."""
+"""A node that knows agents waits this long for a master."""
 SAMPLE_EVERY_S = 2.0
-"""Halved, the status costs twice as much; doubled, rates and counts are older."""
+"""Time between two samples of the node's rates and counts."""
 
 ENDED_WITHIN_S = 30.0
-"""Time for the ports to end, and then for the parts behind them. Halved, events that are still read may be lost;
-doubled, a part that hangs delays a restart for longer."""
+"""Time for the ports to end, and then for the parts behind them."""
 
 REPLAY_WITHIN_S = 10.0
-"""The ports wait this long for the replay of the event journal. Halved, new events may overtake old ones; doubled, a
-node with a failing disk opens its API later."""
+"""The ports wait this long for the replay of the event journal."""
 
 RESTART = 75
 """Exit status of a node that must be started again."""

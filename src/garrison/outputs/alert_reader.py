@@ -23,11 +23,10 @@ from garrison.outputs.cursor import FileMark, OutputCursor
 log = logging.getLogger(__name__)
 
 MAX_LINE_BYTES = 16 << 20
-"""Longer lines come in pieces. Half may cut an alert with many earlier logs; twice takes more memory for a
-damaged file."""
+"""Longer lines come in pieces."""
 
 HEAD_BYTES = 64
-"""Bytes of the first line that identify a file. Half cuts off the milliseconds of its time; twice adds nothing."""
+"""Bytes of the first line that identify a file."""
 
 _GZIP_SIZES = 1 << 32  # a gzip file states its plain size modulo this number
 

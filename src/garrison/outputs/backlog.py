@@ -14,7 +14,7 @@ from garrison.outputs.alert import AlertTest, OutgoingAlert, decode_alert
 from garrison.outputs.cursor import FileMark, OutputCursor
 
 MAX_BATCH_BYTES = 2 << 20
-"""Reading pauses at this size. Half gives more batches of large alerts; twice takes more memory for each output."""
+"""Reading pauses at this size."""
 
 
 @dataclass(slots=True)

@@ -26,10 +26,9 @@ from garrison.outputs.schemas import in_schema
 log = logging.getLogger(__name__)
 
 CLOSE_TIMEOUT_S = 2.0
-"""Half cuts more connections without a goodbye; twice delays the end of a node whose destination hangs."""
 
 MAX_REASON_CHARS = 300
-"""Half cuts the explanations of an indexer; twice makes tables hard to read."""
+"""Characters that the status shows of a destination's error."""
 
 MakeDestination = Callable[[OutputContext], Destination]
 

@@ -37,26 +37,25 @@ from garrison.outputs.store import DeadLetter, OutputStore
 log = logging.getLogger(__name__)
 
 POLL_S = 0.25
-"""Pause at the end of the files. Half doubles the cost of an idle output; twice delays each alert more."""
+"""Pause at the end of the files."""
 
 READ_BYTES = 512 << 10
-"""Bytes that are decoded at a time. Half needs more changes of thread; twice holds up the node's loop for longer."""
+"""Bytes that are decoded at a time."""
 
 FIRST_RETRY_S, MAX_RETRY_S = 1.0, 30.0
-"""Half loads a failing destination with more tries; twice notices its return later."""
+"""The first and the longest pause after a failed delivery."""
 
 MAX_LAG_S = 300.0
-"""A greater lag is a problem. Half warns about short bursts; twice hides a slow destination for longer."""
+"""A greater lag is a problem."""
 
 MEASURE_EVERY_S = 5.0
-"""Age of the lag in bytes. Half lists the files twice as often; twice shows an older number."""
+"""Age of the lag in bytes."""
 
 CHECKPOINT_EVERY_S = 60.0
-"""Half syncs the disk twice as often; twice repeats more alerts after a power failure."""
+"""Time between two syncs of the cursor. A power failure repeats the alerts since then."""
 
 REFUSAL_SHOWN_S = 600.0
-"""A dead letter is a problem for this time, and is logged once in it. Half may go unnoticed; twice warns
-after the repair."""
+"""A dead letter is a problem for this time, and is logged once in it."""
 
 
 NEW_MEANING = "its <query> selects other alerts than in release 0.3.0; check it against docs/queries.md"

@@ -63,7 +63,7 @@ class Destination(ABC):
     """
 
     max_batch = 1000
-    """Alerts in one batch. Half as many need twice the round trips; twice as many are repeated after a failure."""
+    """Alerts in one batch."""
 
     timeout_error: type[DestinationAway | BatchRefused] = DestinationAway
     """The meaning of a `send` that takes too long."""

@@ -9,7 +9,7 @@ from msgspec import Struct
 from garrison.core.rpc import Acknowledged, Question, Via, row, text_limit
 
 TEST_TIMEOUT_S = 8.0
-"""Half fails the test of a slow destination; twice is longer than a caller of the API waits."""
+"""Time for the test of a destination. It is shorter than the timeout of an API request."""
 
 
 @row("test_output", Via.SOCKET)

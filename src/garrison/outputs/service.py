@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from garrison.outputs.states.sync import StateIndexSync
 
 END_TIMEOUT_S = 3.0
-"""Time for a batch that is under way when its output ends. Half repeats more batches; twice delays a restart."""
+"""Time for a batch that is under way when its output ends."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,8 +25,7 @@ _FIX_ARRAY, _ARRAY_16 = 0x90, 0xDC
 
 MAX_EVENTS = 128
 MAX_EVENT_BYTES = 256 << 10
-"""A batch is closed at this number of events or bytes. Halving it costs more time for each event; doubling it blocks
-the analyzer longer."""
+"""A batch is closed at this number of events or bytes."""
 
 _decode_events = msgspec.msgpack.Decoder(
     Annotated[list[Event], Meta(min_length=1, max_length=MAX_EVENTS)]

@@ -22,8 +22,7 @@ from garrison.config.memory_names_store import SHARED_MEMORY, memory_paths
 
 SIZE_BYTES = 1024
 SHOWN_FOR_S = 900.0
-"""The status shows a loss for this time. Halving it may be missed by monitoring; doubling it hides newer problems
-longer."""
+"""The status shows a loss for this time."""
 
 WRITTEN, REPORTED, SERVER, HUB, FIRST_ACCEPTOR = range(5)
 """Places of the counts: written events, lost events that were logged, events of the agents' server in a node of one

@@ -27,7 +27,7 @@ from garrison.wire.event_line import internal_location
 log = logging.getLogger(__name__)
 
 LOG_EVERY_S = 60.0
-"""Halving it writes twice as many lines about slow events; doubling it shows them later."""
+"""Time between two log lines about slow or undecodable events."""
 
 _In = TypeVar("_In")
 _Out = TypeVar("_Out")

@@ -30,7 +30,7 @@ from garrison.core.errors import Fault
 MAX_REQUEST_BYTES = 65_535
 """The protocol of the log test fixes this size."""
 MAX_MESSAGES = 50
-"""Halved, an author sees fewer faults at once; doubled, the first fault is harder to find."""
+"""Diagnostics of the ruleset in one answer."""
 TOKEN_CHARACTERS = 8
 SESSION_BYTES = 8 << 20
 """The memory of detection of one session: about 10,000 counted keys."""

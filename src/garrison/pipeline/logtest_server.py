@@ -31,10 +31,8 @@ log = logging.getLogger(__name__)
 
 LENGTH_BYTES = 4
 REQUEST_WITHIN_S = 10.0
-"""Halving it refuses slow tools; doubling it lets silent clients keep a connection longer."""
 
 MAX_CONNECTIONS = 64
-"""Halving it refuses tools that test many logs at once; doubling it allows more sessions to wait for the analysis."""
 SOCKET_MODE_MASK = 0o117
 
 

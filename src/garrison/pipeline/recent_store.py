@@ -13,8 +13,7 @@ from garrison.core.errors import StoreError
 from garrison.core.files import write_atomic
 
 MAX_RECENT_IDS = 50_000
-"""Ids in each of two generations, about 10 MB in all. Half lets more repeats into the alert files of a busy node; twice
-takes twice the memory."""
+"""Ids in each of two generations, about 10 MB in all."""
 
 log = logging.getLogger(__name__)
 

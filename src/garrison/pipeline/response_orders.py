@@ -17,13 +17,13 @@ from garrison.core.clock import Clock
 from garrison.core.limits.rate import RateLimit
 
 AGENT_BURST, AGENT_PER_S = 200, 20.0
-"""Halving it drops responses to a real attack on one host; doubling it lets forged logs order twice as many."""
+"""Responses for one agent, at once and per second, so that forged logs cannot order more."""
 
 NODE_BURST, NODE_PER_S = 2_000, 200.0
-"""Halving it drops responses when many hosts are attacked; doubling it loads agents and nodes with more orders."""
+"""Responses of one node, at once and per second."""
 
 LOGGED_PER_S = 1 / 60
-"""Halving it shows dropped responses later; doubling it writes more lines about the same problem."""
+"""Log lines about dropped responses."""
 
 log = logging.getLogger(__name__)
 

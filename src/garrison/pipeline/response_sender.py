@@ -27,19 +27,16 @@ from garrison.wire import control
 from garrison.wire.response_order import decode_refusal, encode_table, order_for
 
 MAX_ORDERS = 4_096
-"""Orders in progress. Halving it drops some when many hosts are attacked; doubling it needs more memory."""
+"""Orders in progress."""
 
 MAX_OF_TARGET = 256
-"""The same for one target. Halving it drops responses to an attack on one host; doubling it lets it delay the others
-longer."""
+"""The same for one target."""
 
 MAX_SENDING = 32
-"""Orders that are sent at a time. Halving it delays the others; doubling it sends more questions to the other nodes at
-once."""
+"""Orders that are sent at a time."""
 
 MAX_TRIES, RETRY_AFTER_S = 5, 1.0
-"""An agent that moves to another node is connected again after some seconds. Halving it misses such agents; doubling it
-keeps orders for lost agents longer."""
+"""An agent that moves to another node is connected again after some seconds."""
 
 log = logging.getLogger(__name__)
 

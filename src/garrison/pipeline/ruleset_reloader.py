@@ -30,7 +30,7 @@ from garrison.pipeline.ruleset_store import LAST_GOOD, RulesetStore
 log = ProgramAdapter(__name__, "wazuh-analysisd")
 
 SAVE_EVERY_S = 1.0
-"""Halving it writes twice as often; doubling it forgets more when the process is killed."""
+"""Time between two saves of the analysis's memory. A killed process forgets what came later."""
 LOG_CUTS_EVERY_S = 60.0
 """The log names the senders that lost memory at most this often."""
 

@@ -32,10 +32,10 @@ LAST_GOOD = "ruleset/last-good.json"
 """The path of the copy below `queue/`."""
 
 MAX_COPY_BYTES = 512 << 20
-"""Halving it ignores the copy of a very large ruleset; doubling it needs more memory at the start."""
+"""The saved copy of the last valid ruleset."""
 
 MAX_LOGGED = 50
-"""Faults of one load in the log. Halving it hides some from the author of the rules; doubling it hides other lines."""
+"""Faults of one load in the log."""
 
 
 class RulesetStore:

@@ -36,8 +36,7 @@ from garrison.wire import agent_message
 from garrison.wire.receipts import split_number
 
 STEPS = 32
-"""Parts into which a replay divides suspect events. Half needs more restarts to find a fatal one; twice makes each of
-them slower."""
+"""Parts into which a replay divides suspect events."""
 
 MAX_STEP_BYTES = 4 << 20
 """Unpacked events in one step of a replay. One read of compressible lines would else block the node for seconds."""

@@ -23,8 +23,7 @@ log = logging.getLogger(__name__)
 Begin = TypeVar("Begin")
 
 FORCED_END_AFTER_S = 30
-"""Time for a child to end after the hub is gone. Halving it may lose events on a slow disk; doubling it keeps a process
-that hangs."""
+"""Time for a child to end after the hub is gone."""
 
 
 def begin_process() -> None:

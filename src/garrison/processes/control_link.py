@@ -20,11 +20,10 @@ from garrison.processes.frames import ProcessFrameReader, encode_frame
 from garrison.processes.messages import AskChild, ChildAnswer, Message, NoAnswer, Question, Value
 
 MAX_WAITING_BYTES = 32 << 20
-"""Unsent data. It holds a change of a hundred thousand agents. Halving it cuts off busy processes; doubling it needs
-more memory when a process hangs."""
+"""Unsent data. It holds a change of a hundred thousand agents."""
 
 HIGH_BYTES = 2 << 20
-"""From this size on `has_room` is False. Halving it delays reports more often; doubling it needs more memory."""
+"""From this size on `has_room` is False."""
 
 log = logging.getLogger(__name__)
 

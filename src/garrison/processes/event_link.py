@@ -20,12 +20,10 @@ from garrison.pipeline.event_batch import MAX_EVENT_BYTES, MAX_EVENTS, Event, en
 from garrison.processes.frames import ProcessFrameReader, encode_frame
 
 HIGH_BYTES, LOW_BYTES = 256 << 10, 64 << 10
-"""Unsent data at which the stream is full, and has room again. Halving it pauses agents more often; doubling it loses
-more events with a killed process."""
+"""Unsent data at which the stream is full, and has room again."""
 
 BATCH_WITHIN_S = 0.004
-"""An event waits this long for others. Halving it makes smaller batches, which cost more time; doubling it delays
-alerts."""
+"""An event waits this long for others."""
 
 log = logging.getLogger(__name__)
 

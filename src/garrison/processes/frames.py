@@ -13,7 +13,6 @@ import struct
 from garrison.core.errors import PeerError
 
 MAX_FRAME_BYTES = 1 << 20
-"""Halving it may refuse large configurations; doubling it needs more memory for each process."""
 
 _LENGTH = struct.Struct("<I")
 

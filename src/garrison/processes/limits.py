@@ -12,14 +12,12 @@ from garrison.config.model import InternalOptions
 from garrison.ingest.listener import RESERVED_FILES, max_agents
 
 AGENT_BYTES = 12_000
-"""Memory of one connected agent. Halving it promises more agents than fit; doubling it refuses agents that would
-fit."""
+"""Memory of one connected agent."""
 
 NODE_BYTES = 512 << 20
-"""Memory of a node without agents: ruleset, engine, processes. Half or twice of it has the same effects."""
+"""Memory of a node without agents: ruleset, engine, processes."""
 
 MAX_ACCEPTORS = 64
-"""Halving it limits nodes with very many agents; doubling it allows more processes than cores can serve."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

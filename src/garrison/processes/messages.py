@@ -26,7 +26,7 @@ from garrison.wire.counters import Counters
 from garrison.wire.keepalive import Keepalive
 
 MAX_UNCHANGED = 500
-"""Agents in one message. Halving it sends more messages; doubling it delays other messages longer."""
+"""Agents in one message."""
 
 Id = Annotated[str, Meta(min_length=1, max_length=8)]
 Text = Annotated[str, Meta(max_length=4096)]

@@ -25,20 +25,16 @@ from garrison.processes.control_link import Answering, ControlLink
 from garrison.processes.messages import ChildFailed, EndChild, Message
 
 END_WITHIN_S = 25.0
-"""An acceptor reads the remaining data of its agents first. Halving it may lose some of it; doubling it lets a process
-that hangs delay a restart."""
+"""An acceptor reads the remaining data of its agents first."""
 
 LATE_S = 5.0
-"""A hub that was blocked for this time has not read its children's messages. Halving it excuses children more often;
-doubling it may kill a child because the hub was blocked."""
+"""A hub that was blocked for this time has not read its children's messages."""
 
 SILENT_FOR_S = 30.0
-"""A child that sends nothing for this time is killed, because it sends figures twice a second. Halving it kills
-children on an overloaded host; doubling it leaves agents longer with one that hangs."""
+"""A child that sends nothing for this time is killed, because it sends figures twice a second."""
 
 STEADY_AFTER_S = 60.0
-"""After this time the backoff begins again. Halving it restarts a failing child more often; doubling it delays the
-restart of one that fails rarely."""
+"""After this time the backoff begins again."""
 
 log = logging.getLogger(__name__)
 

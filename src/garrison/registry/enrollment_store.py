@@ -26,11 +26,10 @@ from garrison.wire.client_keys import next_id
 log = logging.getLogger(__name__)
 
 MAX_ID_TRIES = 10_000
-"""Ids that one enrollment tries. Halved: it fails after a smaller gap of foreign ids. Doubled: a fault ends later."""
+"""Ids that one enrollment tries."""
 
 MAX_OFFERS = 4096
-"""Enrolled agents in memory whose key may not have arrived. Halved: in a mass enrollment more claims are read from the
-engine. Doubled: more memory."""
+"""Enrolled agents in memory whose key may not have arrived."""
 
 DEFAULT_FORCE = ForceConfig()
 

@@ -14,7 +14,7 @@ from __future__ import annotations
 import heapq
 
 TURNS_FOR_S = 2.0
-"""Halved: a slow mass enrollment collides more often. Doubled: more gaps between ids."""
+"""Time without an enrollment after which nodes stop taking ids in turns."""
 
 
 class IdAllocator:

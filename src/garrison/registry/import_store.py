@@ -14,11 +14,10 @@ from garrison.registry.model import Agent
 from garrison.registry.record_store import RecordStore
 
 MAX_IMPORTED_AT_ONCE = 400
-"""Agents that are written concurrently. Halved: imports take longer. Doubled: a lost answer repeats more writes."""
+"""Agents that are written concurrently."""
 
 IMPORT_WAITS_S = 30.0
-"""Time for which an import waits for an engine without an answer. Halved: it fails during a slow election of a leader.
-Doubled: the operator learns of a lost engine later."""
+"""Time for which an import waits for an engine without an answer."""
 
 
 class ImportStore:

@@ -15,14 +15,13 @@ from garrison.registry.model import Agent
 from garrison.registry.sync import RegistrySync
 
 UNKNOWN_FOR_S = 1.0
-"""Time for which an unknown id is not asked for again. Halved: strangers cost the engine twice as many reads. Doubled: an
-agent that just enrolled at another node may be refused for longer."""
+"""Time for which an unknown id is not asked for again."""
 
 MAX_UNKNOWN = 4096
-"""Unknown ids in memory. Halved: a scan of ids reaches the engine more often. Doubled: more memory."""
+"""Unknown ids in memory."""
 
 LOOKUPS_PER_S = 500
-"""Halved: after an outage many new agents are refused at first. Doubled: hostile peers load the engine twice as much."""
+"""Lookups of unknown ids in the engine, which any peer can cause."""
 
 
 class AgentLookup:

@@ -29,7 +29,7 @@ from garrison.wire.client_keys import KeyEntry
 _ID = re.compile(r"\d{1,8}")
 _LINE_ENDS = re.compile(r"[\n\r\0]")
 _MAX_TEXT = 70_000
-"""Longest member. Halved: long keys of imported agents may be refused. Doubled: a damaged record uses more memory."""
+"""Longest member."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -19,8 +19,7 @@ from garrison.registry.model import Agent, NameClaim
 from garrison.registry.sync import RegistrySync
 
 MAX_CHANGE_TRIES = 20
-"""Tries to change a record that other nodes change too. Halved: busy records are refused more often. Doubled: a caller
-waits longer for the refusal."""
+"""Tries to change a record that other nodes change too."""
 
 
 class RecordStore:

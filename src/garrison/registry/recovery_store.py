@@ -17,12 +17,10 @@ from garrison.registry.sync import TABLE_KEY
 log = logging.getLogger(__name__)
 
 MAX_TRIES = 5
-"""Halved: a few enrollments at the same time end the recovery. Doubled: the operator hears later of an engine that
-stays away."""
+"""Attempts at one write that collides with enrollments."""
 
 AGENTS_AT_ONCE = MAX_TOGETHER // 3
-"""Each agent needs a record and at most two claims. Halved: twice as many commits. Doubled: the engine refuses the
-write."""
+"""Each agent needs a record and at most two claims."""
 
 
 async def plan_from(bucket: Bucket, snapshot: Sequence[Agent], copy: TableCopy) -> RecoveryPlan:

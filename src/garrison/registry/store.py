@@ -42,8 +42,7 @@ from garrison.registry.view_store import ViewStore
 log = logging.getLogger(__name__)
 
 GATHER_S = 0.04
-"""Pause between two writes of a node, so that many enrollments share one commit. Halved: twice as many commits in a mass
-enrollment. Doubled: each enrollment in it takes longer."""
+"""Pause between two writes of a node, so that many enrollments share one commit."""
 
 
 class Registry(AgentTable):

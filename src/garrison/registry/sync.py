@@ -27,12 +27,10 @@ TABLE_KEY = "table"
 """The key of the table's id in the bucket. Earlier versions ignore it."""
 
 MAX_PROOFS = 16
-"""Records that are compared to recognize the engine's table. Halved: recent changes more often force a full read or an
-alarm. Doubled: each connection may cost twice as many reads."""
+"""Records that are compared to recognize the engine's table."""
 
 LOOK_AGAIN_S = 2.0
-"""Interval at which a node with a lost engine checks for a recovery. Halved: twice as many reads. Doubled: the node
-follows a recovery later."""
+"""Interval at which a node with a lost engine checks for a recovery."""
 
 
 class RegistrySync:

@@ -23,7 +23,7 @@ from garrison.wire.names import MAX_GROUPS, EnrollRefusal, check_groups
 
 MAX_KEYS_BYTES = 256 << 20
 MAX_GROUPS_BYTES = 256 << 20
-"""Both limits: halved, files of a few million agents are refused; doubled, a foreign file may use twice the memory."""
+"""Limits of the files that are taken over. Those of a few million agents fit."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

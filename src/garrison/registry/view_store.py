@@ -20,12 +20,10 @@ from garrison.registry.keys_view import RegistryView
 log = logging.getLogger(__name__)
 
 VIEW_EVERY_S = 1.0
-"""Shortest pause between two writes. Halved: more disk writes while agents enroll. Doubled: tools see new agents
-later."""
+"""Shortest pause between two writes."""
 
 VIEW_SHARE = 0.05
-"""Largest share of the time that goes into writing, because 100,000 agents take seconds. Halved: large files are older.
-Doubled: other work of the node slows down."""
+"""Largest share of the time that goes into writing, because 100,000 agents take seconds."""
 
 
 class ViewStore:

@@ -31,9 +31,9 @@ LEVELS = {"INFORMATIONAL": 3, "LOW": 5, "MEDIUM": 8, "HIGH": 12, "CRITICAL": 14}
 """Our levels for Sigma's. A rule without a level counts as medium."""
 
 MAX_FILE_BYTES = 1 << 20
-"""Halved: a file with many rules is refused; doubled: a wrong file takes more memory and time."""
+"""One file of Sigma rules."""
 MAX_TEXT = 300
-"""Characters of a title, an author or a reason. Halved: lists of authors are cut; doubled: alerts grow."""
+"""Characters of a title, an author or a reason."""
 
 _TECHNIQUE = re.compile(r"attack\.(t[0-9]{4}(?:\.[0-9]{3})?)", re.IGNORECASE)
 _SafeLoader: Any = yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader

@@ -22,7 +22,7 @@ from garrison.vulnerabilities.verdicts.package_scope import PackageScope, distro
 
 DECISIONS_FORMAT = 1
 MAX_DECISIONS = 10_000
-"""Halved, a large site cannot decide host by host. Doubled, each change copies a file of twice the size."""
+"""Decisions of a cluster. Each change copies the file with all of them."""
 
 CveId = Annotated[str, Meta(pattern=rf"\A{CVE.pattern}\Z")]
 DecisionKind = Literal["accepted", "not_affected", "false"]

@@ -13,7 +13,7 @@ from garrison.vulnerabilities.feeds.model import FeedError
 from garrison.vulnerabilities.rpc import PIECE_BYTES, ImportFeed
 
 SILENCE_S, DOWNLOAD_WITHIN_S = 60.0, 3600.0
-"""Halved, a slow proxy or line fails. Doubled, the status reports a stalled server later."""
+"""Time without data, and time for the whole download, after which the fetch of a feed fails."""
 
 
 async def fetch_feed(deps: VulnerabilityDependencies) -> None:

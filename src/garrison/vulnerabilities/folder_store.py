@@ -25,9 +25,9 @@ SHARED = "etc/vulnerabilities"
 FEED, DECISIONS = manifest.FEED, f"{SHARED}/decisions.json"
 
 MAX_KEPT_BYTES = 1 << 30
-"""Former feeds on a node. Halved, the knowledge of a past day is less exact. Doubled, they take twice the disk."""
+"""Former feeds on a node."""
 MAX_UPLOADS = 4
-"""Unfinished uploads. Halved, imports at the same time end each other. Doubled, broken ones take twice the disk."""
+"""Unfinished uploads."""
 
 T = TypeVar("T")
 

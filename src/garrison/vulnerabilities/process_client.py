@@ -16,7 +16,7 @@ from garrison.vulnerabilities.findings.messages import FindingContext, FindingRe
 from garrison.vulnerabilities.rpc import PublishedFeed
 
 MAX_REQUEST_S = 600.0
-"""Halved, the first answer about 100,000 hosts may never come. Doubled, a process that hangs is replaced later."""
+"""Time for one answer of the findings process, which is replaced afterwards."""
 
 
 class FindingClient:

@@ -25,16 +25,16 @@ from garrison.vulnerabilities.feeds.model import FeedSummary
 from garrison.vulnerabilities.reports import ReportPage
 
 MAX_FEED_BYTES = 256 << 20
-"""Halved, a feed of all distributions may not fit. Doubled, a backup with the feed cannot be restored."""
+"""The size of a feed. A larger one would not fit into a backup."""
 PART_BYTES = 16 << 20
 PIECE_BYTES = 256 << 10
 """A feed travels between nodes in parts that fit a shared file, and from a tool in pieces that fit a question."""
 MAX_ITEMS = 50_000
-"""Items of one answer. Halved, the export of a neglected host may be refused. Doubled, an answer takes 100 MB."""
+"""Items of one answer."""
 MAX_TREND_DAYS = 90
-"""Halved, a quarter does not fit. Doubled, the first request takes twice as long."""
+"""Days of one trend: a quarter."""
 PUBLISH_WITHIN_S = 120.0
-"""Halved, a large feed fails on a slow network. Doubled, an import waits longer for a master that hangs."""
+"""Time for the master to publish a feed whose parts are in the engine."""
 
 HexDigest = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
 UploadName = Annotated[str, Meta(pattern=r"\A[0-9a-f]{16}\Z")]

@@ -23,9 +23,9 @@ from garrison.vulnerabilities.process_client import FindingClient
 from garrison.vulnerabilities.reports import ReportPage
 
 POLL_S = 0.5
-"""Halved, a busy master compares hosts twice as often. Doubled, an alert takes more than a second."""
+"""Time between two looks for changed hosts."""
 RETRY_S = 10.0
-"""The pause after a fault; it doubles for a fetch. Halved, a fault costs more work. Doubled, alerts resume later."""
+"""The pause after a fault; it doubles for a fetch."""
 
 _WITHOUT_FEED: dict[type, Any] = {
     rpc.ShowExposure: reports.FleetExposure(),

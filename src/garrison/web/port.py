@@ -26,43 +26,39 @@ from garrison.core.tasks import Stop, TaskSet, pause
 log = logging.getLogger(__name__)
 
 HEAD_WITHIN_S = 10.0
-"""Time for the head of a request. Halving it drops slow lines; doubling it lets slow attackers hold connections."""
+"""Time for the head of a request."""
 
 HANDSHAKE_WITHIN_S = 10.0
-"""Halving it drops slow lines in a crowd; doubling it keeps the memory of unfinished TLS handshakes twice as long."""
 
 LINGER_S = 10.0
-"""Time for a closing connection. Halving it may cut the last answer; doubling it holds peers that never close."""
+"""Time for a closing connection."""
 
 GRACE_S = 5.0
-"""Time for running answers when the node stops. Halving it cuts more of them; doubling it delays the stop."""
+"""Time for running answers when the node stops."""
 
 RETRY_S = 5.0
-"""Halving it logs a port in use twice as often; doubling it leaves a freed port unused for longer."""
+"""Pause before a port that is in use is tried again."""
 
 BACKLOG = 256
-"""Connections that the kernel queues. Half of it refuses more of a sudden crowd; twice as many cost kernel memory."""
+"""Connections that the kernel queues."""
 
 MAX_SILENT = 1000
-"""Connections that have sent nothing yet. Half of it closes browsers on slow lines in a crowd; twice as many cost 1
-MB more."""
+"""Connections that have sent nothing yet."""
 
 SILENT_S = 10.0
-"""Halving it closes connections that a browser opens ahead of need; doubling it keeps idle ones twice as long."""
+"""Time after which a connection without a request is closed."""
 
 
 HANDSHAKE_PAUSE_S = 0.02
-"""Pause after every four TLS handshakes. Halving it delays agents when 200 people log in at once; doubling it delays
-the people."""
+"""Pause after every four TLS handshakes."""
 
 MAX_CONNECTIONS = 2000
-"""Half of it refuses people in a crowd; twice as many let all peers together take twice the memory."""
 
 MAX_PER_ADDRESS = 128
-"""Half of it refuses people who share one address; twice as many let one host take more of `MAX_CONNECTIONS`."""
+"""Connections of one address, so that one host cannot take all of `MAX_CONNECTIONS`."""
 
 MAX_HEAD_BYTES = 64 * 1024
-"""Halving it refuses long lists of agents in a query; doubling it doubles the memory that a silent peer can hold."""
+"""The request line and headers. A query may list many agents."""
 
 BAD_REQUEST = b'{"title":"Bad Request","detail":"this is no request of HTTP/1.1, or its head is too long"}'
 

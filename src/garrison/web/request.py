@@ -10,7 +10,6 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.types import Scope
 
 BODY_WITHIN_S = 30.0
-"""Halving it refuses uploads on slow lines; doubling it lets a slow attacker hold a request."""
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 

@@ -14,7 +14,7 @@ from starlette.types import Message, Receive, Scope, Send
 log = logging.getLogger(__name__)
 
 SEND_WITHIN_S = 60.0
-"""Time for one part. Halving it cuts slow readers off; doubling it keeps answers that nobody reads in memory."""
+"""Time for one part."""
 
 SAFE_HEADERS = (
     ("Server", "Garrison"),

@@ -14,7 +14,7 @@ from typing import Final
 from garrison.core.errors import PeerError
 
 MAX_ENVELOPE_BYTES: Final = 65536
-"""Limit of the protocol. Half of it refuses valid messages; peers refuse longer ones."""
+"""Limit of the protocol."""
 
 HEADER_BYTES: Final = 4
 

@@ -31,7 +31,7 @@ MAX_MESSAGE_BYTES: Final = 65408
 """The longest message that a sender may encrypt."""
 
 MAX_COMPRESSED_BYTES: Final = 65524
-"""Limit of the envelope. Half of it refuses valid messages; a longer one does not fit into a frame."""
+"""Limit of the envelope."""
 
 SHORT_BLOCK_BYTES: Final = 96
 """Shorter blocks are not compressed, because this saves nothing and takes most of the time. An acknowledgment has 66

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from garrison.core.errors import Fault
 
 MAX_LINE_BYTES = 2047
-"""Limit of stock agents and managers. Half of it refuses valid entries; they cannot read longer ones."""
+"""Limit of stock agents and managers."""
 
 _LINE = re.compile(r"(?P<id>\S+) (?P<name>\S+) (?P<ip>\S+) (?P<key>.+)")
 _LEADING_DIGITS = re.compile(r"\d+")

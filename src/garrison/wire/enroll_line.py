@@ -18,8 +18,7 @@ from garrison.wire.client_keys import KeyEntry
 from garrison.wire.names import EnrollRefusal, check_groups, compare_versions, is_valid_name
 
 MAX_REQUEST_BYTES = 69632
-"""Limit of stock agents and managers. Halving it refuses valid lists of groups; doubling it lets unknown peers take
-more memory."""
+"""Limit of stock agents and managers."""
 
 SOURCE = "src"
 
@@ -29,7 +28,7 @@ _SUCCESS = "OSSEC K:'"
 _ERROR = "ERROR: "
 _TAIL = ". Unable to add agent"
 _MAX_SHOWN_CHARS = 2048
-"""Halved, a refusal shows less of a wrong name; doubled, a stranger gets more of their text echoed."""
+"""Characters of a wrong name that a refusal repeats."""
 
 INVALID_PASSWORD = "Invalid password"
 HIGHER_VERSION = "Agent version must be lower or equal to manager version"

@@ -15,7 +15,7 @@ from garrison.core.errors import PeerError
 
 LOG = "1"
 MAX_LOCATION_BYTES = 8192
-"""Limit of stock managers. Half of it cuts valid paths; they refuse longer ones."""
+"""Limit of stock managers."""
 
 _ESCAPED = re.compile(rb"\|([|:])")
 _LOCATION_END = re.compile(rb"(?:[^|:]|\|.)*?:", re.DOTALL)

@@ -17,10 +17,10 @@ from dataclasses import dataclass
 from typing import Any
 
 MAX_UNAME_BYTES = 511
-"""Limit of stock managers, which cut a longer text. Half of it loses the version of the system."""
+"""Limit of stock managers, which cut a longer text."""
 
 MAX_LABEL_BYTES = 63487
-"""Limit of stock managers. Half of it drops valid labels; a longer keepalive is refused."""
+"""Limit of stock managers."""
 
 _ARCHITECTURES = tuple("x86_64 i386 i686 sparc amd64 i86pc ia64 AIX armv6 armv7 aarch64 arm64".split())
 """The first name that the text contains counts."""

@@ -16,10 +16,10 @@ from garrison.core.errors import PeerError
 from garrison.wire.control import PREFIX
 
 CHUNK_BYTES = 900
-"""Size in stock managers. Halving it doubles the number of messages; doubling it loses more over UDP at once."""
+"""Size in stock managers."""
 
 MAX_PATH_BYTES = 200
-"""Limit of agents. Half of it excludes valid files; agents refuse a bundle with longer paths."""
+"""Limit of agents."""
 
 AGENT_CONF = "agent.conf"
 

@@ -15,7 +15,7 @@ _GROUP_LIST = re.compile(r"[A-Za-z0-9.:;_\-=+!@(),]*")
 _GROUP = re.compile(r"[A-Za-z0-9_.-]+")
 
 MAX_GROUP_BYTES = 255
-"""Limits of stock managers. Half of them refuse valid groups; other tools refuse longer lists."""
+"""Limits of stock managers."""
 
 MAX_LIST_BYTES = 65535
 MAX_GROUPS = 128

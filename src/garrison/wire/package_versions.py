@@ -13,7 +13,7 @@ from collections.abc import Callable
 from garrison.core.errors import GarrisonError
 
 MAX_VERSION_CHARACTERS = 255
-"""Halved, versions with two commit hashes are refused. Doubled, the length of a number needs a second byte."""
+"""One version. The sort key stores the length of a number in one byte."""
 
 
 class UnorderedVersion(GarrisonError):

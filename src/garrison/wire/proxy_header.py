@@ -23,7 +23,7 @@ MIN_V1_BYTES = len("PROXY UNKNOWN\r\n")
 MAX_V1_BYTES = 107
 """The PROXY protocol fixes this length."""
 MAX_V2_BYTES = 16 + 1024
-"""Halved, headers with many extensions are refused; doubled, each unknown peer holds more memory."""
+"""A header of version 2 with its extensions."""
 
 _V1 = b"PROXY "
 _V2 = b"\r\n\r\n\x00\r\nQUIT\n"

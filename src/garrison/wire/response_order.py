@@ -21,8 +21,7 @@ from dataclasses import dataclass
 from garrison.wire.names import compare_versions
 
 MAX_ORDER_BYTES = 50_000
-"""Agents accept messages of 64 KiB, and an order becomes longer between nodes. Halving it refuses orders for long
-alerts; doubling it exceeds the limit of agents."""
+"""Agents accept messages of 64 KiB, and an order becomes longer between nodes."""
 
 _RESTARTS = (
     ("restart-ossec0", "restart-ossec.sh"),

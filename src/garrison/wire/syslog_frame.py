@@ -16,10 +16,10 @@ import re
 from enum import StrEnum
 
 MAX_MESSAGE_BYTES = 65_536
-"""Halving it cuts long messages; doubling it is longer than one event can be."""
+"""The size of one event. A longer message is cut."""
 
 MAX_PRIORITY_DIGITS = 8
-"""A valid priority has three digits. Halved, padded ones stay in the log; doubled, more text is taken for one."""
+"""A valid priority has three digits."""
 
 _PRIORITY = re.compile(rb"<[0-9]{1,%d}>" % MAX_PRIORITY_DIGITS)
 _COUNTED = re.compile(rb"([1-9][0-9]{0,6}) <")

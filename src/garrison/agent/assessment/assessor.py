@@ -34,8 +34,7 @@ from garrison.config.agent_conf import matches
 T = TypeVar("T")
 
 MAX_RULE_S = 10.0
-"""Time for the files and lines of one rule. Halving it leaves large folders undecided; doubling it delays the end of the
-agent, which waits for the thread."""
+"""Time for the files and lines of one rule."""
 
 
 class PolicyAssessor:

@@ -15,10 +15,10 @@ import msgspec
 import yaml
 
 MAX_DEPTH = 12
-"""Policies have six levels. Half of it leaves no room for unknown members; deep nesting exhausts the parser's stack."""
+"""Policies have six levels."""
 
 MAX_RULES, MAX_RULE_CHARS, MAX_VARIABLES = 10_000, 8192, 200
-"""Halved, large generated policies are refused; doubled, a pushed policy may take several times the CPU and memory."""
+"""Limits of one policy, which bound the CPU time and memory that a pushed file can take."""
 
 _LOADER = yaml.CBaseLoader if yaml.__with_libyaml__ else yaml.BaseLoader
 """These loaders keep every value a text, so that section 1.10 of a standard does not become 1.1."""

@@ -26,7 +26,7 @@ MAX_LINE_BYTES = 65_536
 """The longest line that is searched. A longer one leaves its rule undecided, unless another line fits."""
 
 MAX_TARGET_CHARS = 8192
-"""A target with its variables. Half of it refuses long commands; twice as much lets variables take more memory."""
+"""A target with its variables."""
 
 TARGET_MEMBERS = {"f": "file", "d": "directory", "c": "command", "p": "process", "r": "registry"}
 

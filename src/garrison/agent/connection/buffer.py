@@ -23,8 +23,7 @@ from typing import Generic, TypeVar
 Item = TypeVar("Item")
 
 BURST_S = 0.02
-"""An idle buffer may send the events of this time at once: ten at 500 events a second. Halving it wakes a busy agent
-more often; doubling it sends larger bursts to the manager."""
+"""An idle buffer may send the events of this time at once: ten at 500 events a second."""
 
 
 class BufferLevel(Enum):

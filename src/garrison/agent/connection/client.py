@@ -29,7 +29,6 @@ from garrison.wire.agent_frame import MAX_ENVELOPE_BYTES, FrameReader, encode_fr
 from garrison.wire.agent_message import PING, PONG
 
 CONNECT_TIMEOUT_S = 10.0
-"""Halving it fails on slow links; doubling it delays the switch from a dead manager to the next one."""
 
 NEXT_SERVER_AFTER_S = 1.0
 """The head start of a server in a search, before the next one is asked too."""
@@ -43,14 +42,12 @@ LAST_CHANCE_S = 0.3
 and its agents should stay."""
 
 READ_BYTES = 65536
-"""Halving it doubles the system calls of a large transfer; doubling it holds more memory for each read."""
 
 SOCKET_BUFFER_BYTES = MAX_ENVELOPE_BYTES + 512
-"""Halving it loses the largest messages over UDP; doubling it takes kernel memory without a use."""
+"""Room for the largest message over UDP."""
 
 MAX_PENDING_BYTES = 4 * 1024 * 1024
-"""A peer that reads nothing is disconnected beyond this. Halving it may drop a slow manager during many large answers;
-doubling it takes more memory on the host."""
+"""A peer that reads nothing is disconnected beyond this."""
 log = logging.getLogger(__name__)
 _LINGER_NONE = struct.pack("ii", 1, 0)
 

@@ -22,8 +22,7 @@ from garrison.wire.client_keys import KeyEntry
 from garrison.wire.receipts import NUMBERED, Agreement
 
 MAX_UNCONFIRMED = 2000
-"""Events that are sent and have no receipt. Half slows an agent on a distant link; twice repeats more events when a
-node fails."""
+"""Events that are sent and have no receipt."""
 
 
 class AgentLink:

@@ -12,8 +12,7 @@ from garrison.agent.connection.session_settings import AgentFacts, SessionSettin
 from garrison.wire import control, keepalive
 
 SUSPECT_S = 5.0
-"""A manager that does not answer a keepalive for this time may hang, so the agent keeps its events. Halving it stops
-the events at short delays; doubling it may lose more of them."""
+"""A manager that does not answer a keepalive for this time may hang, so the agent keeps its events."""
 
 
 class Liveness:

@@ -51,15 +51,12 @@ from garrison.wire.client_keys import KeyEntry
 from garrison.wire.receipts import NODE_STOPS, Agreement
 
 SHORT_CONNECTION_S = 1.0
-"""A connection that ended sooner is followed by a pause of this length. Halving it doubles the load when a manager
-closes every connection; doubling it delays the events after a short fault."""
+"""A connection that ended sooner is followed by a pause of this length."""
 
 ENROLL_PAUSE_STEP_S = 5.0
-"""The pause between enrollment rounds grows by this. Halving it doubles the requests of many new agents; doubling it
-delays an agent whose manager starts a little later."""
+"""The pause between enrollment rounds grows by this."""
 
 MAX_ENROLL_PAUSE_S = 60.0
-"""Halving it doubles the requests during a long outage; doubling it delays the enrollment after it."""
 
 RETURN_WITHIN_S = 3600.0
 """The agent returns to a node that stopped in order when the node runs again within this time. Later it stays where it

@@ -27,16 +27,13 @@ from garrison.wire import control, receipts
 from garrison.wire.agent_message import PONG
 
 SETTLE_S = 0.2
-"""Interval at which the agent asks the kernel what the peer acknowledged. Halving it wakes a busy agent twice as often;
-doubling it sends more events again after a kill."""
+"""Interval at which the agent asks the kernel what the peer acknowledged."""
 
 GOODBYE_S = 1.5
-"""Time for the last messages of an ending agent. Halving it may lose the output of commands on a slow link; doubling it
-delays a restart when the manager hangs."""
+"""Time for the last messages of an ending agent."""
 
 LAST_RECEIPT_S = 3.0
-"""An agent waits this long for its receipts before a planned reconnection. Halving it repeats events of a busy node;
-doubling it keeps the agent longer on a node whose disk fails."""
+"""An agent waits this long for its receipts before a planned reconnection."""
 
 
 class AgentSessionDriver:

@@ -24,11 +24,10 @@ from garrison.wire.receipts import NUMBERED, encode_number, split_number
 SPOOL_FORMAT = 1
 
 MAX_SPOOL_BYTES = 32 << 20
-"""Logs wait beyond this size of events, and the file ends at twice of it. Half slows an agent with very long events;
-twice takes more of the host's disk."""
+"""Logs wait beyond this size of events, and the file ends at twice of it."""
 
 RETRY_S = 5.0
-"""Pause after a failed write. Half loads a full disk with more tries; twice repeats more lines after a kill."""
+"""Pause after a failed write."""
 
 _PAGE_BYTES = 4096
 _SCHEMA = f"""

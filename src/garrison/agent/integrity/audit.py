@@ -21,11 +21,10 @@ K = TypeVar("K")
 AUDIT_KEY = "wazuh_fim"
 
 MAX_REMEMBERED = 10_000
-"""System calls and files, each. Half as many lose authors in a burst of changes; twice as many take more memory."""
+"""System calls and files, each."""
 
 MAX_AGE_S = 60.0
-"""Audit records the opening of a file, not each write. Halving it loses the authors of slow writes; doubling it blames
-an earlier author more often."""
+"""Audit records the opening of a file, not each write."""
 
 _RECORD = re.compile(rb"(?:node=\S+ )?type=(SYSCALL|CWD|PATH) msg=audit\(((\d{1,12})\.\d+:\d+)\): ([^\x1d]*)")
 _NO_LOGIN = 2**32 - 1

@@ -20,10 +20,9 @@ from garrison.agent.states.untrusted_files import open_regular
 AUDIT_LOG = Path("/var/log/audit/audit.log")
 
 MAX_READ_BYTES = 4 << 20
-"""The end of the log that is read after a change. Half of it loses authors on busy hosts; twice as much delays events."""
+"""The end of the log that is read after a change."""
 
 AUDITCTL_TIMEOUT_S = 5.0
-"""Halving it may fail on a busy host; doubling it delays the end of the agent when the program hangs."""
 
 
 class AuditFollower:

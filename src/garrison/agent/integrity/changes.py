@@ -15,15 +15,13 @@ from dataclasses import dataclass
 from garrison.agent.states.table import ScannedRow, ScannedTable, compact_json, sha1_hex
 
 MAX_COPIES_BYTES = 32 << 20
-"""Compressed copies for `report_changes`, in memory. Half of it leaves more files without a diff; twice as much takes
-more memory on every such host."""
+"""Compressed copies for `report_changes`, in memory."""
 
 MAX_DIFF_CHARS = 6000
-"""Half of it cuts usual edits; with twice as much, escaped characters may not fit into one message."""
+"""The difference of one file. With escapes, it must fit into one message."""
 
 MAX_COMPARED_LINES = 300
-"""Lines between the first and the last change that are compared one by one. Half as many show more unchanged lines as
-changed; with twice as many, a crafted file takes eight times as long."""
+"""Lines between the first and the last change that are compared one by one."""
 
 EMPTY_ATTRIBUTES: dict[str, str | int] = {
     "size": 0, "perm": "", "attributes": "", "uid": "", "gid": "", "user_name": "", "group_name": "", "mtime": 0,

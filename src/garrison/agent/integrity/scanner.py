@@ -32,14 +32,13 @@ from garrison.core.errors import StoreError
 from garrison.core.tasks import run_all
 
 SETTLE_S = 0.2
-"""Pause after a notification. Halving it reports more half-written files and misses audit records; doubling it delays
-events and misses more short-lived files."""
+"""Pause after a notification."""
 
 BATCH_S = 0.02
-"""Work of the thread in one piece. Halving it doubles the thread switches; doubling it holds more files in memory."""
+"""Work of the thread in one piece."""
 
 MAX_MARKED = 16_384
-"""Marked paths; more start a full scan. Half as many do that during an upgrade; twice as many take more memory."""
+"""Marked paths; more start a full scan."""
 
 SAVE_AFTER_S = 1.0
 """A row enters the saved baseline this long after its event, which the spool holds by then. A kill repeats the events of

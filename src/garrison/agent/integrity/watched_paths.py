@@ -24,14 +24,13 @@ from garrison.config.agent_conf import matches
 from garrison.config.sections.scans import HASH_CHECKS, DirectoryConfig, PathFilterConfig, SyscheckConfig
 
 MAX_HASHED_BYTES = 1 << 30
-"""Larger files have no hashes, as with stock agents. Half of it misses more changes; twice as much prolongs scans."""
+"""Larger files have no hashes, as with stock agents."""
 
 MAX_COPY_BYTES = 256 << 10
-"""Larger files have no diff. Half of it leaves out long configuration files; twice as much doubles the time of a diff."""
+"""Larger files have no diff."""
 
 MAX_EXPANDED = 200_000
-"""Paths that one pattern may visit; links to folders make their number endless. Half of it misses home folders of large
-sites; twice as much takes more memory."""
+"""Paths that one pattern may visit; links to folders make their number endless."""
 
 _FILE_SYSTEMS = {
     "nfs": "nfs",

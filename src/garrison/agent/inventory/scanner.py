@@ -21,8 +21,7 @@ from garrison.agent.states.table import decode_reply
 from garrison.config.sections.scans import SyscollectorConfig
 
 PACKAGES_POLL_S = 1.0
-"""A changed database must rest for this time. Halving it scans more often during an upgrade; doubling it delays the
-report of a new package."""
+"""A changed database must rest for this time."""
 
 _PART_OF_TABLE = {"hwinfo": "hardware", "osinfo": "os"} | {
     name: "network" for name in KEY_COLUMNS if "network" in name

@@ -23,7 +23,7 @@ OnCut = Callable[[str], None]
 """Gets a sentence about rows beyond a limit."""
 
 MAX_DATABASE_BYTES = 128 << 20
-"""apk lists every file. Half of it may refuse a full desktop; twice as much doubles the peak of memory."""
+"""apk lists every file."""
 
 MAX_EXTENSIONS = 500
 """Extensions of one user. The inventory lacks further ones, and the agent reports that."""

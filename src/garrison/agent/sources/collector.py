@@ -46,18 +46,16 @@ NO_SOURCE = (
 )
 
 POLL_S = 0.2
-"""Halving it doubles the load of quiet files; doubling it doubles the delay of an event."""
+"""Time between two reads of a quiet file."""
 
 RESCAN_S = 2.0
-"""Halving it doubles the cost of searching patterns; doubling it delays the first lines of a new file."""
+"""Time between two searches for new files that match a pattern."""
 
 SAVE_S = 5.0
-"""Interval of saving positions. Halving it writes to the disk twice as often; doubling it repeats more events after the
-loss of the spool."""
+"""Interval of saving positions."""
 
 NO_SOURCE_AFTER_S = 60.0
-"""An agent without any log source warns after this time. Halving it warns at the first start of an agent whose groups
-name its logs; doubling it keeps operators waiting for the reason."""
+"""An agent without any log source warns after this time."""
 
 INTERVAL_S = 60.0
 """Length of the `interval` statistics; stock agents have the same."""

@@ -26,7 +26,6 @@ from garrison.config.model import LocalfileConfig
 from garrison.wire.event_line import WireEvent, encode_event
 
 CHUNK_BYTES = 65536
-"""Halving it doubles the reads of long output; doubling it holds more memory for each read."""
 
 MAX_OUTPUT_BYTES = 1024 * 1024
 """Output of one run. The command is then killed, and the agent reports the loss."""
@@ -35,7 +34,6 @@ ROOM_POLL_S = 0.25
 """Output that finds the event buffer full waits this long before the next try."""
 
 COMMAND_TIMEOUT_S = 60.0
-"""Halving it may kill slow commands, such as a search of the disk; doubling it keeps hanging ones for longer."""
 
 
 class CommandSource:

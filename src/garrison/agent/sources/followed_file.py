@@ -32,19 +32,15 @@ from garrison.config.model import LocalfileConfig
 from garrison.wire.event_line import WireEvent, encode_event
 
 CHUNK_BYTES = 65536
-"""Halving it reads busy files more slowly; doubling it delays other files for longer."""
 
 MAX_GENERATIONS = 16
-"""Rotated files that wait to be read. Half as many lose lines sooner during a long outage; twice as many hold more files
-open, which keeps their space on the disk."""
+"""Rotated files that wait to be read."""
 
 LINGER_S = 10.0
-"""A rotated file is still read for this time. Halving it may miss late lines of its writer; doubling it holds the file
-open for longer."""
+"""A rotated file is still read for this time."""
 
 IDLE_S = 600.0
-"""A file that matches no pattern any more is closed after this time. Halving it may miss its last lines; doubling it
-holds it open for longer."""
+"""A file that matches no pattern any more is closed after this time."""
 
 
 class Generation:

@@ -29,9 +29,9 @@ from garrison.config.sections.log_pattern import BadPattern, LogPattern
 PLAIN = frozenset({"syslog", "generic", "snort-fast", "apache", "iis", "squid", "syslog-pipe"})
 COMMANDS = frozenset({"command", "full_command"})
 MAX_LINES = 1000
-"""Lines of one event. Half as many split long stack traces; twice as many keep more lines in memory."""
+"""Lines of one event."""
 AUDIT_QUIET_S = 1.0
-"""Wait for more records of an audit event. Half splits events of a busy auditd; twice delays the last event."""
+"""Wait for more records of an audit event."""
 _AUDIT_ID = re.compile(rb"(?:node=\S+ )?type=\S+ msg=audit\(([0-9.:]+)\)")
 _MULTI_LINE = re.compile(r"multi-line:\s*([0-9]{1,6})")
 

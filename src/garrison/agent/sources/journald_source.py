@@ -26,14 +26,12 @@ from garrison.core.log import printable
 from garrison.wire.event_line import WireEvent, encode_event
 
 CHUNK_BYTES = 65536
-"""Halving it reads the journal more slowly; doubling it delays other sources for longer."""
 
 MAX_ENTRY_BYTES = 1 << 20
-"""An entry may hold a core dump. Halving it may lose long messages; doubling it takes more memory on every host."""
+"""An entry may hold a core dump."""
 
 RETRY_S = 10.0
-"""Pause between two starts of the child. Halving it fills the log of a host with a broken journal; doubling it delays
-events after a short fault."""
+"""Pause between two starts of the child."""
 
 MISSING = (
     "The systemd journal cannot be followed: the program 'journalctl' is not on this host. Name log files in a "

@@ -18,10 +18,10 @@ from garrison.core.unix_path import short_socket_path
 
 MIN_BYTES = 4
 MAX_BYTES = 65536
-"""Half of it cuts valid events; longer ones do not fit into a message."""
+"""One event. A longer one does not fit into a message."""
 
 MAX_BATCH = 256
-"""Events that are read at once. Half as many cost more rounds of the event loop; twice as many delay the connection."""
+"""Events that are read at once."""
 
 
 class LocalQueue:

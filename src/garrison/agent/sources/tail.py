@@ -25,15 +25,13 @@ MAX_LINE_BYTES = 65278
 """The longest text that fits into one message."""
 
 MAX_FILES = 1000
-"""Followed files of one agent, as in stock agents. Half as many miss files of large patterns; twice as many double the
-load of checking them."""
+"""Followed files of one agent, as in stock agents."""
 
 SAMPLE_CHARS = 64
 """Length of the sample in the log of a line that is too long."""
 
 HEAD_BYTES = 256
-"""The first bytes of a file, which distinguish it from another one with the same inode. Half as many may confuse files
-with the same header; twice as many cost a little more at each save."""
+"""The first bytes of a file, which distinguish it from another one with the same inode."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,17 +18,16 @@ from garrison.core.tasks import Stop, first_of, run_all
 RESTART_SCAN = b"syscheck restart"
 
 MAX_ORDERS = 16_384
-"""Orders that wait, as in stock agents; the next integrity check makes up for dropped ones. Half as many prolong a
-search in a large table; twice as many let a faulty manager take more memory."""
+"""Orders that wait, as in stock agents; the next integrity check makes up for dropped ones."""
 
 MAX_MESSAGE_BYTES = 65_000
-"""Half of it drops checks with long texts; a longer message does not fit into a frame."""
+"""A longer message does not fit into a frame."""
 
 ROOM_POLL_S = 0.25
-"""Halving it wakes an agent without a manager twice as often; doubling it delays the first message."""
+"""Time between two looks for room in the agent's buffer."""
 
 MAX_WARNINGS = 200
-"""Warnings that a module remembers. Half as many repeat lasting faults sooner; twice as many hide new cases longer."""
+"""Warnings that a module remembers."""
 
 
 @dataclass(slots=True, kw_only=True)

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 MAX_FILE_BYTES = 4 << 20
-"""Half of it refuses the account files of large sites; twice as much lets any user make the agent parse more."""
+"""One file that another user of the host may control."""
 
 
 def open_regular(path: Path | str, *, follows_links: bool = True) -> BinaryIO:

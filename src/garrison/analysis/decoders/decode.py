@@ -21,9 +21,9 @@ from garrison.analysis.program import (
 )
 
 MAX_REMEMBERED_PROGRAMS: Final = 4_096
-"""Cached program names. Halved: large fleets test all program patterns again; doubled: twice the memory."""
+"""Cached program names."""
 MAX_REMEMBERED_BYTES: Final = 128
-"""Longer program names are not cached, because they do not repeat. Doubled: hostile names take more memory."""
+"""Longer program names are not cached, because they do not repeat."""
 MAX_UNINDEXED: Final = 2
 """Up to this many roots are tried without the index. More: wasted trials; fewer: lookups that cost more than trials."""
 

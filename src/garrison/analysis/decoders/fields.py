@@ -9,9 +9,9 @@ from garrison.analysis.event import Event
 MAX_DYNAMIC_FIELDS: Final = 256
 """Fields of one event, the default of 4.x. An event that has more gets the field `dropped_fields`."""
 MAX_NAMES: Final = 8_192
-"""Cached names. Halved: mixed sources empty the cache more often; doubled: twice the memory."""
+"""Cached names."""
 MAX_REMEMBERED_NAME: Final = 128
-"""Longer names are not cached, because they are rare or hostile. Doubled: hostile names take more memory."""
+"""Longer names are not cached, because they are rare or hostile."""
 
 Name = tuple[bytes, bytes]
 """A field's name as written, and in lower case."""

@@ -22,7 +22,7 @@ _OPEN: Final = 0x5B
 _CLOSE: Final = 0x5D
 
 PROGRAM_KEY_BYTES: Final = 12
-"""Length of the sort key of `program_key`. Halved: programs with similar names mix; doubled: logs of one program part."""
+"""Length of the sort key of `program_key`."""
 
 _NAME: Final = re.compile(rb"[A-Za-z0-9()\-./@_]*")
 _USUAL: Final = re.compile(rb"([A-Za-z0-9()\-./@_]*+) ([A-Za-z0-9()\-./@_]*+)(?:\[[0-9]++\])?+: ?+")

@@ -21,19 +21,19 @@ from typing import NamedTuple, Protocol
 from garrison.analysis.memory import FirstSeenLines
 
 MAX_RESULTS = 200_000
-"""Results of all agents. Halved: large fleets send their dumps again and again; doubled: twice the memory."""
+"""Results of all agents."""
 MAX_CHECKS = 5_000
-"""Checks of one policy; the longest known ones have about 400. Doubled: a hostile agent may take more memory."""
+"""Checks of one policy; the longest known ones have about 400."""
 MAX_TEXT_BYTES = 128
-"""Length of ids and results. Halved: long ids may collide; doubled: twice the memory."""
+"""Length of ids and results."""
 MAX_REQUESTS = 10_000
-"""Requests that were not yet sent. Halved: after a restart some agents are asked later; doubled: a larger burst."""
+"""Requests that were not yet sent."""
 MAX_QUICK_REQUESTS = 3
-"""Dumps without the agent's hash before a pause. Halved: a lost line delays results; doubled: more useless dumps."""
+"""Dumps without the agent's hash before a pause."""
 RETRY_S, MAX_RETRY_S = 600.0, 6 * 3600.0
-"""Pause between requests. Halved: slow agents send 400 kB twice; doubled: alerts are missing for longer."""
+"""Pause between requests."""
 RECALL_AFTER_S = 1.0
-"""After this silence the agent may have been at another node. Halved: more queries; doubled: a short visit is missed."""
+"""After this silence the agent may have been at another node."""
 
 NOT_APPLICABLE = "not applicable"
 

@@ -18,7 +18,7 @@ from garrison.analysis.modules.assessment_results import NOT_APPLICABLE, FormerS
 from garrison.analysis.modules.module_json import NoEvent, member, members, read_object, text, texts
 
 MAX_POLICIES = 1_000
-"""Policies of one agent. Halved: agents with more lose results; doubled: a hostile agent may take more memory."""
+"""Policies of one agent."""
 
 _CHECK_TEXTS = ("title", "description", "rationale", "remediation")
 _CHECK_LISTS = ("file", "directory", "registry", "process", "command")

@@ -28,7 +28,7 @@ from garrison.analysis.program import DecoderNode
 from garrison.core.log import printable
 
 MAX_KNOWN = 200_000
-"""Remembered rootcheck texts. Halved: large fleets raise old alerts again; doubled: twice the memory."""
+"""Remembered rootcheck texts."""
 
 _CISCAT = DecoderInfo(name=b"ciscat")
 _CISCAT_NODE = DecoderNode(info=_CISCAT, written_name=_CISCAT.name)

@@ -25,7 +25,7 @@ from garrison.analysis.modules.module_json import (
 PLACE = b"syscollector"
 OPERATIONS = ("INSERTED", "MODIFIED", "DELETED")
 MAX_COLUMNS = 100
-"""Columns of an open table. Halved: fields may be missing; doubled: a hostile agent makes larger events."""
+"""Columns of an open table."""
 
 
 def _columns(words: str, **renamed: str) -> tuple[tuple[str, str], ...]:

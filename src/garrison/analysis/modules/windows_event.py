@@ -28,7 +28,7 @@ from garrison.analysis.program import DecoderNode
 
 MAX_LEVELS: Final = 16
 MAX_ELEMENTS: Final = 2_000
-"""Real events have 4 levels. Halved: some large events are refused; doubled: hostile XML costs more."""
+"""Real events have 4 levels."""
 
 INFO = DecoderInfo(name=b"windows_eventchannel")
 _NODE = DecoderNode(info=INFO, written_name=INFO.name)

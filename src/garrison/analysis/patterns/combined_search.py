@@ -16,9 +16,9 @@ from garrison.analysis.patterns.linear import Finder, finder
 from garrison.analysis.patterns.pattern import Pattern
 
 MIN_TRIALS: Final = 256
-"""Searches before the first decision. Halved: one burst may end the search; doubled: useless searches last longer."""
+"""Searches before the first decision."""
 MIN_SEARCHES_PER_MATCH: Final = 8
-"""At most every eighth search may match. Halved: useless searches go on; doubled: useful ones are given up."""
+"""At most every eighth search may match."""
 
 
 class CombinedSearch:

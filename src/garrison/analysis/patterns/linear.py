@@ -20,12 +20,10 @@ except ImportError:  # a platform without the wheel
     re2 = None
 
 MAX_MEMORY_BYTES = 256 << 10
-"""Memory for each of thousands of expressions. Halved: more searches become slow; doubled: a ruleset takes more
-memory.
-"""
+"""Memory for each of thousands of expressions."""
 
 MAX_UTF8_MEMORY_BYTES = 2 << 20
-"""The same for the few hundred expressions of Sigma rules. Halved: long ones are refused; doubled: more memory."""
+"""The same for the few hundred expressions of Sigma rules."""
 
 Finder = Callable[[bytes], int]
 Search = Callable[[bytes], Any]

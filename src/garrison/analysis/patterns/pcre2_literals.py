@@ -22,9 +22,9 @@ _PLAIN_ESCAPE = re.compile(rb"\\[dDwWsSbBAzZGKhHvVNRXtnrfae]")
 _WORD_LIST = re.compile(rb"(?:\(\?i\))?(?:\^|\\A)(?:([\w /:-]+)|\((?:\?:)?([\w /:|-]+)\))(?:\$|\\z)")
 
 MAX_LITERALS = 32
-"""Texts of one pattern. Halved: long lists of words lose their prefilter; doubled: a larger automaton."""
+"""Texts of one pattern."""
 MAX_DEPTH = 40
-"""Nested groups. Halved: deep patterns lose their prefilter; doubled: nearer to Python's recursion limit."""
+"""Nested groups."""
 
 
 class _Unknown(Exception):

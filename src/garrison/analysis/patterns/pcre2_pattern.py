@@ -20,9 +20,7 @@ from garrison.analysis.patterns.work_limit import WORK_LIMIT
 from garrison.core.osregex import BadOsRegex, OsRegexMatch, SearchGivenUp
 
 MAX_SCANNED_AT_A_PLACE = 1_000_000_000
-"""Estimated bytes that PCRE2 may read from one start position. Halved: matches are missed; doubled: one log costs
-more.
-"""
+"""Estimated bytes that PCRE2 may read from one start position."""
 
 _ONE_CHARACTER = re.compile(rb"\\[^A]|\[\^?+\]?+(?:\\.|[^\]\\])*+\]", re.DOTALL)
 _INNER_GROUP = re.compile(rb"\([^()]*\)")

@@ -26,7 +26,7 @@ NO_PREFILTER: Final = -1
 MIN_TEXT_BYTES: Final = 2
 """Shorter texts are ignored unless they are rare. Smaller: every log hits; larger: more patterns are always tried."""
 MAX_TEXT_BYTES: Final = 64
-"""Only this much of a text is searched. Halved: slightly more false hits; doubled: a larger automaton."""
+"""Only this much of a text is searched."""
 
 MIN_SELECTIVE_BYTES: Final = 8
 """Shorter texts such as `user` and `from` occur in many logs. Measured: 6 and 8 are equally fast, 4 and none slower."""

@@ -18,9 +18,9 @@ from collections.abc import Callable
 from typing import Final
 
 MAX_S = 0.2
-"""Time of one event. Halved: slow patterns miss matches in long logs; doubled: hostile logs block others for longer."""
+"""Time of one event."""
 LONG_BYTES: Final = 1_024
-"""Longer texts go to RE2. Halved: RE2's overhead hits usual logs; doubled: quadratic searches take four times as long."""
+"""Longer texts go to RE2."""
 OPEN_BYTES: Final = 128
 """The same bound for expressions with adjacent runs that share bytes: each run raises the power of the search time."""
 

@@ -22,13 +22,13 @@ from garrison.analysis.memory_table import THROTTLES, VALUE_BYTES, MemoryTable, 
 COUNT_FIELD: Final = b"throttle.count"
 """The number of events in the series so far. Every event but the first has this field."""
 FIRST_REMINDER: Final = 1_000
-"""Events before the first reminder. Halved: short attacks alert once more; doubled: a flood looks small."""
+"""Events before the first reminder."""
 SERIES_BYTES: Final = 130
 """Memory of one series without its key."""
 SERIES_WORTH: Final = 0.1
 """A full table drops series before counts, because a lost series only repeats an alert."""
 MAX_KEY_BYTES: Final = 1_024
-"""Events with longer values always alert. Halved: long paths are not throttled; doubled: twice the memory."""
+"""Events with longer values always alert."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

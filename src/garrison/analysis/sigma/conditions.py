@@ -16,7 +16,7 @@ from garrison.analysis.sigma import model
 from garrison.analysis.sigma.record import EDGE, SigmaRecord, field_key
 
 MAX_DEPTH: Final = 60
-"""Nested conditions. Halved: deep conditions are refused; doubled: nearer to Python's recursion limit."""
+"""Nested conditions."""
 TOO_DEEP: Final = "the condition has too many nested levels"
 
 RecordTest = Callable[[SigmaRecord], bool]

@@ -20,9 +20,9 @@ from garrison.analysis.sigma.conditions import needles_of
 from garrison.analysis.sigma.record import EDGE, SigmaRecord, field_key
 
 MAX_DEMANDS: Final = 3
-"""Indexed demands of one rule. Halved: more candidates fail their test; doubled: each pass reports more common texts."""
+"""Indexed demands of one rule."""
 MAX_PLAIN_SEARCHES: Final = 8
-"""Texts of one field that are searched one by one. Halved: more automatons to build; doubled: slower than one pass."""
+"""Texts of one field that are searched one by one."""
 
 Demand = frozenset[tuple[bytes, bytes]]
 """Pairs of a field's key and a folded text."""

@@ -21,9 +21,9 @@ from garrison.analysis.modules.module_json import encoded, is_object, member, me
 from garrison.analysis.sigma.record import SEPARATOR, WHOLE_TEXT, RecordReader, SigmaRecord, field_key
 
 MAX_LEVELS = 12
-"""Levels that become fields; deeper ones stay text. Halved: Kubernetes objects lose fields; doubled: more copies."""
+"""Levels that become fields; deeper ones stay text."""
 MAX_NAME_BYTES = 256
-"""Length of a dotted name. Halved: long annotations are no fields; doubled: hostile names take twice the memory."""
+"""Length of a dotted name."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,7 +22,7 @@ SET_SUFFIX = ".sigma.jsonl"
 LAST_ID = 999_999
 
 MAX_COUNT = 10_000
-"""Events that a correlation may demand. Halved: rules for floods are refused; doubled: one group takes more memory."""
+"""Events that a correlation may demand."""
 
 
 class _Strict(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

@@ -22,7 +22,7 @@ from garrison.analysis.sigma.record import SigmaRecord
 MAX_GROUPS: Final = 23
 """Rules that an alert names in `groups`. The format allows 1,023 bytes there, and each rule takes 43."""
 MAX_COMBINATIONS: Final = 4_096
-"""Cached combinations of rules. Halved: outputs encode rules again more often; doubled: twice the memory."""
+"""Cached combinations of rules."""
 
 
 @dataclass(slots=True)

@@ -13,8 +13,7 @@ from garrison.core.batches import batched
 from garrison.core.tasks import run_all
 
 MAX_AT_ONCE = 50
-"""Agents changed in parallel. Half of it takes nearly twice as long for many agents; twice as many delay the engine's
-other work."""
+"""Agents changed in parallel."""
 
 
 @asynccontextmanager

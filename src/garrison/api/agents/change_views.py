@@ -26,7 +26,7 @@ from garrison.query.syntax import DATABASE_LIST
 Answer = dict[str, Any]
 
 MAX_NAME = 128
-"""The registry's limit on names. Halving it refuses valid names; doubling it lets the registry refuse them later."""
+"""The registry's limit on names."""
 
 IN_GROUP = result_texts("agents", "were assigned")
 OUT_OF_GROUP = result_texts("agents", "were removed from the group")

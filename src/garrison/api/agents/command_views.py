@@ -39,8 +39,7 @@ from garrison.query.checks import version_of
 Answer = dict[str, Any]
 
 MAX_AGENTS_PER_COMMAND = 5000
-"""Agents in one command. Half of it sends twice as many commands; twice as many lose more of the journal when the
-node fails."""
+"""Agents in one command."""
 
 SENT = result_texts("agents", "were sent the command")
 

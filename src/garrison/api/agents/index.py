@@ -52,9 +52,9 @@ OWN_FIELDS = frozenset({*_AGENT_FIELDS, *_TIME_FIELDS, "ip", "os.uname"})
 """Fields that differ from agent to agent."""
 SHARED_FIELDS = frozenset(FIELDS) - OWN_FIELDS
 MAX_UPDATED = 5000
-"""Half of it rebuilds the index more often in a busy cluster; twice as many make an update slower than a rebuild."""
+"""With more changed agents, a rebuild of the index is faster than an update."""
 MAX_UNUSED_TRAITS = 10_000
-"""Half of it rebuilds the index more often; twice as many keep more unused memory."""
+"""With more unused values, the index is rebuilt."""
 
 
 _SHARED_VALUES = attrgetter(

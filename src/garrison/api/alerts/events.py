@@ -26,19 +26,18 @@ from garrison.history.search.match import Test, agent_of, matcher
 
 EVENTS = "text/event-stream; charset=utf-8"
 STAT_EVERY_S = 5.0
-"""Halving it sends twice as many events; doubling it delays the counters that a reader sees."""
+"""Time between two events with counters."""
 
 COMMENT_EVERY_S = 15.0
-"""Halving it sends twice as many comments; doubling it lets more proxies close a quiet stream."""
+"""Time between two comments, which keep proxies from closing a quiet stream."""
 
 CHECK_EVERY_S = 3.0
-"""Halving it checks the token twice as often; doubling it lets a revoked reader see alerts for longer."""
+"""Time between two checks of the token. A revoked reader sees alerts for at most this long."""
 
 WAIT_S = 1.0
-"""Halving it wakes quiet streams twice as often; doubling it delays counters and the check of the token."""
 
 MAX_AT_ONCE = 100
-"""Alerts handled in one step. Half of it slows busy streams; twice as many delay everything else on the event loop."""
+"""Alerts handled in one step."""
 
 
 async def stream(call: Call, api: Api) -> ApiReply:

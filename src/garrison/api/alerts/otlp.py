@@ -25,8 +25,7 @@ from garrison.api.http.errors import failure
 from garrison.api.rpc import MAX_EVENT_BYTES, MAX_OTLP_BYTES, MAX_OTLP_RECORDS
 
 MAX_TEXT_BYTES = 8 * MAX_OTLP_BYTES
-"""The events of one request, in which the resource repeats. Half refuses large batches of Kubernetes; twice takes more
-memory."""
+"""The events of one request, in which the resource repeats."""
 
 _NO_NAME = re.compile(r"[^\w.-]", re.ASCII)
 

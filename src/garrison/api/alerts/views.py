@@ -30,7 +30,7 @@ from garrison.history.search.messages import (
 from garrison.history.segments import Kind, time_text
 
 MAX_NAMED = 10
-"""Rules and agents in a summary. Half of it hides more of the frequent ones; twice as many make the answer longer."""
+"""Rules and agents in a summary."""
 
 
 async def readable_agents(call: Call, api: Api) -> tuple[str, ...] | None:

@@ -20,7 +20,7 @@ from garrison.config.reader import load_text
 from garrison.coordination.dispatcher import handler
 
 MAX_REACHING = 4
-"""Addresses tested at a time. Half of it delays the answers; twice as many let a caller open more connections at once."""
+"""Addresses tested at a time."""
 
 
 class EnrollmentAnswers:

@@ -18,13 +18,13 @@ T = TypeVar("T")
 ClearTables = Callable[[Sequence[int], Sequence[HostTable]], Awaitable[None]]
 
 MAX_READ_S = 120
-"""The limit with `wait_for_complete`. Halved, a sort of a large fleet fails; doubled, the store's log grows more."""
+"""The limit with `wait_for_complete`."""
 
 MAX_RESULT_BYTES = 48 << 20
-"""Halved, the 100,000 files of one host need two pages; doubled, an agent with huge rows takes twice the memory."""
+"""The rows of one page. The 100,000 files of one host fit."""
 
 STEPS_BETWEEN_CHECKS = 1_000_000
-"""About 20 ms of SQLite's work. Halved, a busy node slows statements more; doubled, abandoned ones run on for longer."""
+"""About 20 ms of SQLite's work."""
 
 
 class ThreadedHostStates:

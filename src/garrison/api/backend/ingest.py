@@ -15,10 +15,10 @@ from garrison.core.rpc import Acknowledged
 from garrison.pipeline.event_batch import MAX_EVENTS, Event
 
 MAX_UPLOADS_PER_MINUTE = 30
-"""For all callers together, as in 4.x. Half refuses its clients; twice takes more of the analysis from the agents."""
+"""For all callers together, as in 4.x."""
 
 WRITTEN_WITHIN_S = 8.0
-"""Half makes callers repeat events that a busy node still writes; twice is longer than OTLP exporters wait."""
+"""Time for posted events to be written. It is shorter than the timeout of OTLP exporters."""
 
 
 class IngestPort(Protocol):

@@ -18,7 +18,7 @@ from garrison.core.log import LevelCounter
 from garrison.registry.statuses.model import by_state
 
 LAG_WITHIN_S = 1.0
-"""Halving it leaves the lag out on slow lines; doubling it delays the metrics while the engine hangs."""
+"""Time for the engine to report its lag. After it, the metrics leave the lag out."""
 
 
 class NodeFigures:

@@ -9,10 +9,10 @@ from garrison.api.rpc import Reachability
 from garrison.core.connect import open_stream, resolve
 
 WITHIN_S = 2.0
-"""Halving it calls slow but good lines silent; doubling it delays the answer for addresses that drop packets."""
+"""Time after which an address counts as silent."""
 
 MAX_ADDRESSES = 8
-"""Addresses shown for one name. Half of it hides more of a long list; twice as many make the answer longer."""
+"""Addresses shown for one name."""
 
 
 async def reach(address: str, ports: Sequence[int], within_s: float = WITHIN_S) -> Reachability:

@@ -12,7 +12,7 @@ from garrison.core.errors import Refused
 from garrison.core.rpc import Via, encode, read_question
 
 MAX_ANSWER_BYTES = 900_000
-"""Limit on an answer to another node. Halving it refuses more long lists; doubling it exceeds the engine's 1 MB."""
+"""Limit on an answer to another node."""
 
 
 async def answer_node(dispatcher: Dispatcher, data: bytes) -> bytes:

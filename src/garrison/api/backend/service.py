@@ -65,11 +65,10 @@ from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
 
 SAMPLE_EVERY_S = 60.0
-"""Halving it reads the status twice as often; doubling it counts more events in the next hour."""
+"""Time between two samples of the node's rates and counts."""
 
 RESTART_AFTER_S = 0.5
-"""Delay before a restart, so that the answer is sent first. Halving it may lose the answer on a slow line; doubling it
-delays each restart."""
+"""Delay before a restart, so that the answer is sent first."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

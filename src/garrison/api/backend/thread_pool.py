@@ -10,7 +10,6 @@ from typing import TypeVar
 T = TypeVar("T")
 
 THREADS = 2
-"""Half of it lets one long list delay all others; twice as many take more time from the event loop."""
 
 
 class ThreadPool:

@@ -16,7 +16,7 @@ from garrison.api.rpc import CertificateCheck
 from garrison.coordination.identity.node_info import NodeInfo
 
 MAX_TEXT = 1 << 16
-"""Length of a node's certificates. Halving it refuses more long chains; doubling it allows longer commands."""
+"""Length of a node's certificates."""
 
 _CERTIFICATE = r"-----BEGIN CERTIFICATE-----\n[A-Za-z0-9+/=\n]{1,16384}-----END CERTIFICATE-----\n"
 _ONE, _SEVERAL = re.compile(_CERTIFICATE), re.compile(f"(?:{_CERTIFICATE})+")

@@ -24,7 +24,6 @@ from garrison.registry.model import Agent
 Answer = dict[str, Any]
 
 MAX_RECENT = 50
-"""Half of it shows fewer agents after a rollout; twice as many double the length of the answer."""
 
 
 HIDDEN_PASSWORD, HIDDEN_KEY = "PASSWORD", "KEY"

@@ -16,8 +16,7 @@ from garrison.core.rpc import Document
 from garrison.hosts.schema import SECOND
 
 MAX_REPLACEMENT_S = 900
-"""Time between the two messages of one change; a scan sends ten messages a second. Halved, large upgrades show as
-removals and additions; doubled, a longer absence of a port is hidden."""
+"""Time between the two messages of one change; a scan sends ten messages a second."""
 
 
 class RowVersion(NamedTuple):

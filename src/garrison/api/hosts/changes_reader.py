@@ -19,7 +19,7 @@ from garrison.hosts.reader import HostReader
 from garrison.hosts.schema import SECOND
 
 MAX_COMPARED_ROWS = 20_000
-"""Rows of one kind on each side. Halved, the upgrade of a whole system is cut off; doubled, a call may take 200 MB."""
+"""Rows of one kind on each side."""
 
 
 def _rows(hosts: HostReader, kind: HostKind, agent: int, as_of: int | None) -> SelectedRows:

@@ -11,14 +11,13 @@ from garrison.api.http.listing import MAX_OFFSET, ListOptions, ListPage, check_s
 from garrison.hosts.tables import FILES, FIM_TABLES
 
 MAX_COUNTED_ROWS = 300_000
-"""Rows that are read to count the hosts of values. Halved, fewer common values have exact counts; doubled, a page of a
-large fleet takes twice as long."""
+"""Rows that are read to count the hosts of values."""
 
 MIN_EXACT_HOSTS = 20
-"""Counts below this are always exact. Halved, fewer rare values are in order; doubled, each value takes longer."""
+"""Counts below this are always exact."""
 
 MAX_EXAMPLES = 3
-"""Hosts that are named for a value. Halved, a value on two hosts needs a second call; doubled, a line is hard to read."""
+"""Hosts that are named for a value."""
 
 _AGENTS_KEY = "(SELECT text FROM row_keys WHERE id = r.key)"
 """The last sort key. It is equal on all nodes, so a client may fetch each page from another one."""

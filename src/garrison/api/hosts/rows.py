@@ -23,14 +23,13 @@ from garrison.hosts.schema import END_OF_TIME, time_of
 from garrison.hosts.tables import FIM_TABLES, HostTable
 
 MAX_FEW_AGENTS = 20
-"""Up to this many hosts are read whole. Halved, more calls test all contents; doubled, more calls read unwanted rows."""
+"""Up to this many hosts are read whole."""
 
 MAX_SPARSE_ROWS = 1_000_000
-"""Rows that are found by their contents and then sorted. Halved, more searches read all hosts; doubled, the first page of
-a broad search takes twice as long."""
+"""Rows that are found by their contents and then sorted."""
 
 MAX_LOOKED_UP_PATHS = 500
-"""Paths that are looked up on each host. Halved, more searches read all files; doubled, the lookups take longer."""
+"""Paths that are looked up on each host."""
 
 
 class RowSpan(NamedTuple):

@@ -46,7 +46,7 @@ from garrison.hosts.reader import HostReader
 from garrison.hosts.schema import END_OF_TIME, SECOND, moment_of
 
 RECENT_S = 3600
-"""File changes before an alert. Halved, the first steps of an attack are missed; doubled, unrelated changes hide them."""
+"""File changes before an alert."""
 
 LASTING = "os packages hotfixes ports users groups services browser_extensions files checks".split()
 """The kinds whose changes are listed by default. Processes come and go."""

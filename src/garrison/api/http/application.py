@@ -44,22 +44,18 @@ log = logging.getLogger(__name__)
 
 LOG_IN, RUN_AS = "/security/user/authenticate", "/security/user/authenticate/run_as"
 GLOBAL_FACTOR = 10
-"""Limit of all clients together, as a multiple of one client's. Halving it lets five busy clients lock out the others;
-doubling it allows twice the load."""
+"""Limit of all clients together, as a multiple of one client's."""
 
 MAX_CONTEXT_BYTES = 8192
-"""Half of it refuses log-ins with long lists of groups; twice as many make each log-in compare more values."""
+"""The authorization context of a log-in."""
 
 MAX_JSON_BYTES = 1 << 20
-"""Half of it refuses commands for very many agents; twice as many double the memory that callers can take."""
 
 MAX_STRAY_BYTES = 65536
-"""Body of operations that need none. Half of it refuses more programs that send one anyway; twice as many waste more
-memory."""
+"""Body of operations that need none."""
 
 MAX_ENCODED_HERE = 200
-"""Larger lists are encoded in a thread. Half of it uses threads for quick answers; twice as many delay the event
-loop."""
+"""Larger lists are encoded in a thread."""
 
 ReadBody = Callable[[int], Awaitable[bytes]]
 """Reads the body, at most the given number of bytes; error 413 beyond that."""

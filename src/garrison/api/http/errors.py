@@ -15,7 +15,7 @@ from garrison.core.errors import EngineAway, EngineLost, FabricError, GarrisonEr
 from garrison.hosts.reader import StoreUnderRepair
 
 MAX_DETAIL = 1000
-"""Halving it cuts off more lists of faults; doubling it makes error answers longer."""
+"""Characters of an error's detail."""
 
 BUSY = 6001
 LOG_FILE = "logs/ossec.log"

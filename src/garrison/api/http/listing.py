@@ -29,7 +29,7 @@ V = TypeVar("V")
 
 DEFAULT_LIMIT = 500
 MAX_LIMIT = 100_000
-"""Half of it breaks 4.x programs that ask for all agents at once; twice as many double the memory of one answer."""
+"""The largest `limit`, with which programs for 4.x ask for all agents at once."""
 
 MAX_OFFSET = 1 << 63
 """Database lists of 4.x refuse offsets beyond a signed 64-bit number."""

@@ -19,10 +19,10 @@ LOWERED = frozenset("component configuration hash requirement status type sectio
 """Names that are accepted in any letter case, as their values are."""
 
 MAX_ITEMS = 100_000
-"""Items of a list. Half of it refuses large selections of agents; twice as many double the time to check them."""
+"""Items of a list."""
 
 MAX_VALUE = 1 << 20
-"""Characters of a value. Half of it refuses large selections of agents; twice as many double the memory of a call."""
+"""Characters of a value."""
 
 
 Values = Mapping[str, Any]

@@ -17,7 +17,6 @@ from garrison.api.http.routes import JSON, OCTETS, Route
 from garrison.api.security.accounts import unauthorized
 
 MAX_QUERY_FIELDS = 64
-"""Half of it refuses calls with many filters; twice as many take twice the time to parse."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -24,11 +24,9 @@ from garrison.core.files import write_atomic
 
 FOLDER = "api/configuration"
 MAX_FILE_BYTES = 1 << 20
-"""Half of it refuses very large files; twice as many let a wrong file take more memory at the start."""
 
 DAYS = 365
-"""Lifetime of the certificate. Halving it needs a renewal twice a year; doubling it helps a thief of the key for
-longer."""
+"""Lifetime of the certificate."""
 
 
 _MIN_TLS = {"tlsv1": ssl.TLSVersion.TLSv1, "tlsv1.1": ssl.TLSVersion.TLSv1_1}

@@ -22,7 +22,7 @@ CUT_HINT = (
 )
 
 MAX_LIMIT = 500
-"""Lines of a page, as in 4.x. Halving it breaks programs that ask for 500; doubling it only make longer answers."""
+"""Lines of a page, as in 4.x."""
 
 LEVELS = ("critical", "debug", "debug2", "error", "info", "warning")
 SHAPE = shape_of(["timestamp", "tag", "level", "description"], order="-timestamp")

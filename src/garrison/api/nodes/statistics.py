@@ -15,8 +15,7 @@ from garrison.cluster.rpc.nodes import OwnStatus
 from garrison.ingest.ports import AgentTraffic
 
 MAX_HOURS = 24 * 15
-"""Half of it leaves one day of each name for the weekly means; twice as many cost little memory but mix in old
-weeks."""
+"""Hours of counts: two of each weekday for the weekly means."""
 
 DAYS = ("Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat")
 

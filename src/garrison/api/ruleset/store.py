@@ -22,11 +22,9 @@ MAX_FILE_BYTES = 64 << 20
 """Size of a file of rules, decoders or lists. A call that needs a larger one fails and names it."""
 
 MAX_FILES = 20_000
-"""Half of it refuses very large rulesets; twice as many double the time of a list of files."""
 
 MAX_PARSED = 4096
-"""Files whose items stay in memory. Half of it parses large rulesets again at each call; twice as many cost more
-memory."""
+"""Files whose items stay in memory."""
 
 
 _PARSERS: dict[Kind, Callable[[RulesetFile], list[Item]]] = {

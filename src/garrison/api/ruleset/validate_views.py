@@ -24,10 +24,10 @@ RIGHTS = {
 """Kind of file -> the right to upload it."""
 
 MAX_SHOWN = 200
-"""Half of it hides more faults of a bad file; twice as many make the answer longer."""
+"""Diagnostics in one answer."""
 
 MAX_TRIED = 100
-"""Logs in one trial. Half of it makes authors split their samples; twice as many keep the log test busy for longer."""
+"""Logs in one trial."""
 
 
 async def validate(call: Call, api: Api) -> dict[str, Any]:

@@ -30,20 +30,17 @@ from garrison.core.log import printable
 log = logging.getLogger(__name__)
 
 MAX_WAITING = 200
-"""Log-ins that wait for a thread. Half of it turns more people away in a crowd; twice as many make the last one wait
-twice as long."""
+"""Log-ins that wait for a thread."""
 
 
 MAX_PASSWORD_CHARS = 1024
-"""Halving it still covers every valid password; doubling it only let an attacker send more data."""
 
 
 HASHING_NICENESS = 5
-"""Halving it delays the agents' port when many log in at once; doubling it delays log-ins on a busy host."""
+"""The priority of password checks, so that many log-ins do not delay agents."""
 
 RENEWED_FOR_S = 12 * 3600
-"""Time after the password during which tokens are renewed. Halving it asks people twice a day; doubling it helps
-thieves of a token."""
+"""Time after the password during which tokens are renewed."""
 
 
 def hashing_pool(threads: int) -> ThreadPoolExecutor:

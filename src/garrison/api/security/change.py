@@ -23,7 +23,7 @@ Kind = Literal["users", "roles", "policies", "rules"]
 MISSING = {"users": 5001, "roles": 4002, "policies": 4007, "rules": 4022}
 RESERVED = {"users": 5004, "roles": 4008, "policies": 4008, "rules": 4008}
 MAX_POLICY_PARTS = 500
-"""Half of it makes operators split large policies; twice as many make each check of a right slower."""
+"""Actions or resources of one policy."""
 
 
 def is_reserved(number: int) -> bool:

@@ -19,10 +19,10 @@ from typing import Any
 import re2
 
 MAX_DEPTH = 12
-"""Half of it refuses more nested contexts; twice as deep uses twice the stack."""
+"""Nesting of an authorization context."""
 
 MAX_NODES = 2000
-"""Half of it refuses contexts with long lists of groups; twice as many double the time of a log-in."""
+"""Values of an authorization context."""
 
 LOOKS = {"MATCH", "MATCH$", "FIND", "FIND$"}
 

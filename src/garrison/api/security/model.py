@@ -22,8 +22,7 @@ MAX_BYTES = 900_000
 
 TOKEN_S = 900
 MIN_TOKEN_S, MAX_TOKEN_S = 30, 30 * 86400
-"""The lifetime of a token: the stock default and its range. Halved, clients log in twice as often; doubled, a stolen
-token works for longer."""
+"""The lifetime of a token: the stock default and its range."""
 KINDS = ("users", "roles", "policies", "rules")
 
 

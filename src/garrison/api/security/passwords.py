@@ -17,8 +17,7 @@ MIN_CHARS, MAX_CHARS = 8, 64
 COST, BLOCK, PARALLEL = 14, 8, 1
 DIGEST_BYTES = 32
 MAX_COST = 18
-"""Highest accepted cost of a stored hash. Halving it refuses our own hashes; doubling it lets a damaged one block a
-core."""
+"""Highest accepted cost of a stored hash."""
 
 
 _CHARACTERS = (string.ascii_lowercase, string.ascii_uppercase, string.digits, ".*+?-_")

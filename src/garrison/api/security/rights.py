@@ -27,7 +27,7 @@ NOTHING: Facts = {"*:*": ("*",)}
 _RESOURCE = re.compile(r"[\w*]+:[\w*]+:[\w*\-.%]+", re.ASCII)
 _ACTION = re.compile(r"[a-z-]+:[a-z_]+")
 MAX_PARTS = 4
-"""Half of it refuses policies with three conditions; twice as many make each check slower."""
+"""Conditions that one resource of a policy may combine."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

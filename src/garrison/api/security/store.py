@@ -76,19 +76,15 @@ log = logging.getLogger(__name__)
 
 BUCKET, DOCUMENT, KEYS, REPLACES, TABLE = "security", "document", "keys", "replaces", "table"
 MAX_REPLACED = 100
-"""Digests of former keys. Halving it makes a long absent node need one more recovery; doubling it only take more
-space."""
+"""Digests of former keys."""
 
 CHANGE_WITHIN_S = 12.0
-"""Time to wait for the engine. Halving it fails while a lost leader is replaced, which takes up to 10 s; doubling it
-delays the error."""
+"""Time to wait for the engine."""
 
 RETRY_S = 0.2
-"""Halving it asks a busy engine twice as often; doubling it delays changes after an election."""
 
 LOOKUPS_PER_S = 20
-"""Half of it refuses more new tokens that this node does not know yet; twice as many let invalid tokens load the
-engine."""
+"""Lookups in the engine for tokens that this node does not know, which any caller can cause."""
 
 
 _LOST = "the cluster engine lost the API's users, and this node keeps them: run garrison cluster recover"

@@ -18,11 +18,9 @@ from garrison.core.errors import PeerError
 
 ISSUER, AUDIENCE, ALGORITHM = "wazuh", "Wazuh API REST", "ES512"
 MAX_TOKEN_CHARS = 8192
-"""Half of it refuses tokens with very many roles; twice as many let a caller make the node parse more."""
 
 MAX_CLOCK_DIFFERENCE_S = 60
-"""Allowed difference between the clocks of two nodes. Halving it refuses more new tokens; doubling it accepts worse
-clocks."""
+"""Allowed difference between the clocks of two nodes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -30,7 +30,7 @@ from garrison.vulnerabilities.rpc import ChangeDecisions, ListDecisions
 from garrison.vulnerabilities.verdicts.package_scope import scope_of
 
 MAX_IN_CALL = 80
-"""Halved, a large document takes twice as long. Doubled, decisions with long texts do not fit a call to the master."""
+"""Decisions in one call to the master, so that long texts fit."""
 
 _CHANGE = "rules:update"
 _SHAPE = shape_of([*FindingDecision.__struct_fields__, "agent_name", "is_expired"], ident="id", order="-at")

@@ -25,7 +25,6 @@ from garrison.hosts.tables import PACKAGES, TABLES
 from garrison.wire.package_versions import rpm_key
 
 MAX_WRITTEN = 50
-"""Halved: rows that are new to the store weigh more in the figures. Doubled: the run takes longer."""
 DAYS, DAY = 30, 86400 * SECOND
 BUSY_BATCH, QUIET_BATCH = 500, 47
 """Messages in a transaction: a full entry of the log, and a quarter of a second of 10,000 quiet agents."""

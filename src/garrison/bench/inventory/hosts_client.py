@@ -19,11 +19,9 @@ from garrison.wire import agent_message, control
 from garrison.wire.client_keys import KeyEntry, decode_key_file
 
 MAX_HOSTS = 10
-"""Halved: the start of the writer process weighs more in the figures. Doubled: the run takes longer."""
 ANSWER_WITHIN_S = 120.0
-"""Halved: a busy manager seems to be silent. Doubled: a silent one is reported later."""
 MAX_ROUNDS = 30
-"""Rounds of one synchronization. Halved: a search in a large table may not end. Doubled: a fault is reported later."""
+"""Rounds of one synchronization."""
 
 _RANGE = {"begin": "a", "end": "b", "checksum": "0" * 40, "id": 2}
 _LAST_CHECK = b"5:syscollector:" + compact_json(

@@ -23,8 +23,7 @@ UNAME = "Linux |bench |6.1.0 |#1 SMP |x86_64 [Debian GNU/Linux|debian: 12 (bookw
 VERSION = "v4.14.7"
 CONFIG_SUM = "ab73af41699f13fdd81903b5f23d8d00"
 WRITE_HIGH_BYTES = 16 * 1024
-"""Unsent data before an agent counts as slowed; the kernel has its own buffer too. Half reports slow managers sooner;
-twice takes more memory for each agent."""
+"""Unsent data before an agent counts as slowed; the kernel has its own buffer too."""
 
 
 class AgentPhase(Enum):

@@ -29,17 +29,12 @@ from garrison.wire.client_keys import KeyEntry
 from garrison.wire.enroll_line import EnrollmentError, EnrollRequest, decode_reply, encode_request
 
 TIMEOUT_S = 900.0
-"""Limit of one enrollment, including its wait in the kernel's queue. Half may end some during a large burst; twice delays
-the report of a manager that hangs."""
+"""Limit of one enrollment, including its wait in the kernel's queue."""
 
 MAX_REPLY_BYTES = 8192
-"""Half still holds any reply; twice takes more memory for a faulty one."""
 TRY_KEY_EVERY_S = 0.005
-"""Half sends more attempts to the node; twice measures less exactly."""
 KEY_TIMEOUT_S = 30.0
-"""Half may report a slow key as missing; twice delays the report of a missing one."""
 HELLO_TIMEOUT_S = 5.0
-"""Half may end attempts at a busy node; twice delays the next attempt after a lost one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

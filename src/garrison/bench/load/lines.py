@@ -17,7 +17,7 @@ from dataclasses import dataclass
 
 LOCATION = b"/var/log/bench.log"
 MAX_LINE_BYTES = 60_000
-"""Longer lines of a log file are not sent. Half skips more lines; twice exceeds the size of an agent's message."""
+"""Longer lines of a log file are not sent."""
 
 _MARK = rb"gbm-%s-(\d{1,4})-(\d{1,12})-(\d{1,16})"
 

@@ -9,7 +9,7 @@ from garrison.bench.histogram import Histogram
 from garrison.bench.load.lines import mark_pattern, read_mark
 
 MAX_LINE_BYTES = 4 * 1024 * 1024
-"""A longer line is not an alert and is dropped. Half may drop large alerts; twice takes more memory."""
+"""A longer line is not an alert and is dropped."""
 
 
 class MarkReader:

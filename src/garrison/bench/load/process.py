@@ -25,8 +25,7 @@ from garrison.bench.load.swarm_client import SimulatedAgents, SwarmOptions
 from garrison.wire.client_keys import KeyEntry, decode_key_file
 
 MAX_ORDER_BYTES = 16 * 1024 * 1024
-"""Size of one command line. Half may be too small for very many source addresses; twice takes more memory after a
-fault."""
+"""Size of one command line."""
 
 
 class LoadProcess:

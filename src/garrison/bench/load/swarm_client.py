@@ -26,26 +26,21 @@ from garrison.core.tasks import TaskSet
 from garrison.wire.client_keys import KeyEntry
 
 TICK_S = 0.005
-"""Half takes more CPU time; twice sends events in larger groups."""
 CONNECTORS = 32
-"""Half may connect agents more slowly than the manager allows; twice takes more memory."""
+"""Agents that connect at the same time."""
 HELLO_TIMEOUT_S = 60.0
-"""Time that a stock agent waits for the handshake. Half closes connections that a busy manager would still accept; twice
-keeps lost ones longer."""
+"""Time that a stock agent waits for the handshake."""
 
 SHORT_LIFE_S = 1.0
 MIN_PAUSE_S = 0.05
-"""Minimum pause between two connections of an agent, so that the manager notices the end of the first. Half may be too
-short for that; twice makes moves of agents look slower."""
+"""Minimum pause between two connections of an agent, so that the manager notices the end of the first."""
 
 MAX_PREPARED_EVENTS = 40_000
-"""Half repeats the same events more often; twice takes more memory and time before a run."""
 SEND_BUFFER_BYTES = 64 * 1024
-"""The kernel's send buffer of a connection. Half may slow down sending; twice detects a slow manager later."""
+"""The kernel's send buffer of a connection."""
 
 MAX_BEHIND_S = 0.2
-"""Delay that is made up for by faster sending. Half loses more events of the rate after a pause; twice sends larger
-bursts."""
+"""Delay that is made up for by faster sending."""
 IP_BIND_ADDRESS_NO_PORT = 24
 """Linux: choose the port when connecting, so that one address can use all its ports for each manager."""
 

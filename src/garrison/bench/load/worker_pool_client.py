@@ -14,9 +14,7 @@ from garrison.core.errors import GarrisonError
 from garrison.core.process import python_command
 
 MAX_ANSWER_BYTES = 16 * 1024 * 1024
-"""Half may be too small for the histograms of a long run; twice takes more memory after a fault."""
 END_TIMEOUT_S = 10.0
-"""Half may kill a process that still closes its connections; twice delays the end of a run with one that hangs."""
 
 
 class WorkerFailed(GarrisonError):

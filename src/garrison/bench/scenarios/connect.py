@@ -8,8 +8,7 @@ from garrison.bench.usage import memory_bytes
 
 MIN_TIMEOUT_S = 60.0
 MIN_RATE_PER_S = 50.0
-"""Slower managers are not measured to the end. Half waits longer for a manager that hangs; twice may end a slow one
-early."""
+"""Slower managers are not measured to the end."""
 
 
 async def play(run: BenchmarkRun) -> None:

@@ -12,10 +12,9 @@ from garrison.bench.run import BenchmarkRun
 
 CONNECT_TIMEOUT_S = 900.0
 MIN_ROUND_S = 3.0
-"""Minimum time between two rounds, because the console caches answers for two seconds. Half would measure the cache;
-twice makes runs longer."""
+"""Minimum time between two rounds, because the console caches answers for two seconds."""
 MAX_PAGE_S = 1.0
-"""A page with a higher 99th percentile is a problem. Half reports more pages; twice hides slow ones."""
+"""A page with a higher 99th percentile is a problem."""
 
 
 class PageTimes:

@@ -28,14 +28,11 @@ RATES = (
 )
 SENT_SHARE = 0.97
 MAX_DELAY_S = 1.5
-"""Maximum delay of the last mark, and of 99 % of all marks. Half rejects rates with short pauses; twice accepts a manager
-that falls behind."""
+"""Maximum delay of the last mark, and of 99 % of all marks."""
 
 DRAIN_TIMEOUT_S = 180.0
-"""Half may count late events of a slow manager as lost; twice makes a run with real losses longer."""
 QUIET_S = 30.0
-"""Missing events count as lost after this time without a new one. Half may count late events; twice makes such a run
-longer."""
+"""Missing events count as lost after this time without a new one."""
 
 MODERATE_LOAD = 0.8
 UNKNOWN = "unknown"

@@ -33,13 +33,11 @@ from garrison.filesync.manifest import MAX_FILE_BYTES, kind_of
 LIST = "garrison-backup.json"
 FORMAT = 1
 MAX_PARTS = 50_000
-"""Half refuses clusters with many group files; twice lets a hostile file create more objects in memory."""
+"""Files in one backup."""
 MAX_KEYS_BYTES = 256 << 20
-"""Size of `client.keys` and each list. Half refuses clusters with millions of agents; twice lets one part use more
-memory."""
+"""Size of `client.keys` and each list."""
 MAX_ARCHIVE_BYTES = 512 << 20
-"""Size of all parts, unpacked. A restore holds them in memory. Half refuses clusters whose group files contain
-installers; twice lets a small hostile file use a gigabyte."""
+"""Size of all parts, unpacked. A restore holds them in memory."""
 
 KEYS, GROUPS, HISTORY, USERS = "etc/client.keys", "groups.json", "history.json", "users.json"
 PUSHED = "node/pushed.conf"

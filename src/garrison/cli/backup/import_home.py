@@ -21,7 +21,7 @@ from garrison.core.errors import ConfigError, Refused, RuleError, StoreError
 from garrison.core.log import printable
 
 MAX_SHOWN = 20
-"""Half hides more of the faulty rules; twice pushes the summary off the screen."""
+"""Faulty rules that the summary names."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

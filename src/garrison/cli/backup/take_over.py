@@ -28,11 +28,8 @@ from garrison.registry.takeover_store import Takeover, drop_takeover, stage_take
 from garrison.vulnerabilities.folder_store import FEED
 
 IMPORT_TIMEOUT_S = 900.0
-"""Half may give up while the master registers a very large number of agents; twice makes the operator wait longer for a
-master that hangs."""
 GROUPS_TIMEOUT_S = 60.0
-"""Time for the node to see new group folders. Half may fail on a slow disk; twice delays the report of a node that does
-not watch its folders."""
+"""Time for the node to see new group folders."""
 PASSWORD = "etc/authd.pass"
 
 

@@ -23,8 +23,7 @@ from garrison.core.log import printable
 from garrison.core.rpc import Question
 
 PUSH_TIMEOUT_S = 90.0
-"""Every node checks the configuration before the answer. Half may give up while a node still compiles its ruleset; twice
-makes the operator wait longer for a node that hangs."""
+"""Every node checks the configuration before the answer."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -16,14 +16,11 @@ from garrison.core.errors import Refused
 from garrison.core.log import printable
 
 POLL_INTERVAL_S = 0.5
-"""Half asks the node twice as often for the same counts; twice shows progress and the end later."""
 WAIT_S = 900.0
-"""Default time to watch the drain, which goes on afterwards. Half ends the command before a large node is empty; twice
-keeps a script longer at a node that cannot empty."""
+"""Default time to watch the drain, which goes on afterwards."""
 ARRIVALS_WITHIN_S = 5.0
 """Time that the command waits for the last agents to arrive once the node is empty. It names those that take longer."""
 MAX_WAIT_S = 86400.0
-"""Half refuses a watch over a whole day; twice accepts more typing errors as a time."""
 
 
 def seconds(text: str) -> float:

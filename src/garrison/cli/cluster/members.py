@@ -15,10 +15,8 @@ from garrison.cluster.rpc.members import ChangeMembers, PlanMembers, ShowMembers
 from garrison.core.errors import Refused
 
 POLL_INTERVAL_S = 0.5
-"""Half asks the node twice as often for the same state; twice shows progress and the end later."""
 SETTLE_TIMEOUT_S = 180.0
-"""Time to watch the change, which goes on afterwards. Half ends the command while large tables are copied; twice keeps
-the operator longer at a member that never comes up."""
+"""Time to watch the change, which goes on afterwards."""
 
 _MEMBERS_TEXT = """\
 Members are the nodes under <nodes>. They store the cluster's tables, and changes need a majority of them. All other

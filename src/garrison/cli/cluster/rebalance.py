@@ -16,10 +16,8 @@ from garrison.core.errors import Refused
 from garrison.core.rpc import plain
 
 POLL_INTERVAL_S = 1.0
-"""Half asks the node twice as often for the same counts; twice shows progress and the end later."""
 WAIT_S = 1800.0
-"""Default time to watch the moves, which go on afterwards. Half ends the command before a large cluster is balanced;
-twice keeps a script longer at moves that do not end."""
+"""Default time to watch the moves, which go on afterwards."""
 
 
 def _percent(text: str) -> int:

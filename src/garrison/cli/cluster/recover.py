@@ -11,8 +11,7 @@ from garrison.cluster.recovery.stores import not_recovered
 from garrison.cluster.rpc.recovery import RecoverCluster, RecoveryOutcome
 
 RECOVERY_TIMEOUT_S = 900.0
-"""Time for the master to write all agents and files again. Half may give up on a cluster with many agents; twice makes
-the operator wait longer for a master that hangs."""
+"""Time for the master to write all agents and files again."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -8,8 +8,7 @@ from garrison.cli.target.options import add_target_options, find_target
 from garrison.cluster.rpc.members import RotateKey
 
 ROTATION_TIMEOUT_S = 180.0
-"""Every node stores the new key and connects with it before the answer. Half may give up during the reconnection of a
-slow node; twice makes the operator wait longer for a node that hangs."""
+"""Every node stores the new key and connects with it before the answer."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -15,7 +15,6 @@ from garrison.core.errors import GarrisonError
 
 NO_ANSWER = 3
 POLL_INTERVAL_S = 2.0
-"""Half asks every node twice as often; twice shows a failure later."""
 
 EPILOG = """\
 exit status: 0 healthy; 1 an operator must act; 2 the cluster does not work (no master, no majority, or no node that

@@ -30,9 +30,9 @@ from garrison.core import version
 from garrison.core.errors import ConfigError, GarrisonError, Refused, error_text
 
 MAX_LOG_BYTES = 2 << 20
-"""The end of each log. Halved, the start of a fault is missing more often; doubled, nobody can read it before sending."""
+"""The end of each log."""
 ANSWER_WITHIN_S = 15.0
-"""Halved, the status of a cluster with silent nodes is missing; doubled, a node that hangs delays the archive."""
+"""Time for the node's answer. The status waits for silent nodes first."""
 
 CONFIGURATIONS = ("etc/ossec.conf", "etc/pushed/*.conf", "etc/shared/agent.conf", "etc/shared/*/agent.conf")
 LOGS = ("ossec.log", "ossec.json", "cluster.log", "engine.log", "api.log", "garrison.out")

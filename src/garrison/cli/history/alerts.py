@@ -31,10 +31,8 @@ from garrison.history.search.messages import MAX_LINES
 from garrison.history.segments import time_text
 
 POLL_INTERVAL_S = 2.0
-"""Halved, every node searches twice as often; doubled, alerts show later, and fewer a second fit into a page."""
 OVERLAP_S = 30
-"""Each search reaches this far into the one before. Halved, more alerts of a node with a backlog are missed; doubled,
-more alerts are sent again."""
+"""Each search reaches this far into the one before."""
 REMEMBERED_PAGES = 2 * math.ceil(OVERLAP_S / POLL_INTERVAL_S)
 
 

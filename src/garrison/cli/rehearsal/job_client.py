@@ -28,11 +28,10 @@ from garrison.history.rehearsal.silence import SilenceResult
 
 NO_FINDING, FINDING, NO_ANSWER = 0, 1, 2
 ASK_EVERY_S = 0.3
-"""Halved: all nodes get twice as many questions; doubled: short jobs seem slower."""
 LINE_EVERY_S = 10.0
-"""Progress without a terminal. Halved: the logs of pipelines grow; doubled: a job seems to hang."""
+"""Progress without a terminal."""
 ANSWER_WITHIN_S = 120.0
-"""Halved: large orders and reports fail on slow links; doubled: the tool waits longer for a stuck node."""
+"""Time for a node's answer, which may carry a large report over a slow link."""
 SAMPLES = 2
 """Printed samples of each change, unless `--samples` says otherwise."""
 

@@ -30,11 +30,11 @@ STATES = {
 }
 BARS = "·▁▂▃▄▅▆▇█"
 MAX_BARS = 31
-"""Width of a chart. Halved: a month has no bar for each day; doubled: rows wrap in most terminals."""
+"""Width of a chart."""
 MAX_UNUSED_ROWS = 30
-"""Rows of rules that never fire; more become one line. Halved: a new file loses its rows; doubled: they hide the rest."""
+"""Rows of rules that never fire; more become one line."""
 MAX_LISTED = 6
-"""Ids or names in one cell. Halved: readers need `--json` more often; doubled: rows wrap."""
+"""Ids or names in one cell."""
 
 
 def status_lines(status: JobStatus, samples: int) -> Iterator[str]:

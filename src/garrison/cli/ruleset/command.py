@@ -28,9 +28,9 @@ from garrison.core.log import printable
 FIRST_OWN_ID = 100_000
 LAST_ID = 999_999
 MAX_SAMPLES = 200
-"""Sample lines. Halved: rare variants are missed; doubled: the comparison takes twice as long."""
+"""Sample lines."""
 MAX_SAMPLE_BYTES = 8_192
-"""One sample line. Halved: cloud events are refused; doubled: twice the memory."""
+"""One sample line."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

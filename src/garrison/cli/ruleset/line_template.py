@@ -17,7 +17,7 @@ from itertools import count, pairwise
 from garrison.analysis.rules.conditions import is_address
 
 MAX_TOKENS = 400
-"""Words and signs of a line. Halved: firewall logs are refused; doubled: a comparison may take eight times as long."""
+"""Words and signs of a line."""
 
 _TOKEN = re.compile(
     r"\d{4}[-/]\d\d[-/]\d\d[T ][\d:.,]*\d(?:Z|[+-][\d:]{4,5})?"  # a timestamp

@@ -23,9 +23,7 @@ from garrison.pipeline import logtest
 
 SOCKET = "queue/sockets/logtest"
 REPLY_TIMEOUT_S = 60.0
-"""Half may give up on a busy node with a large ruleset; twice makes the operator wait longer for a node that hangs."""
 MAX_REPLY_BYTES = 64 * 1024 * 1024
-"""Half may refuse a long explanation; twice lets a faulty reply take more memory."""
 LOCAL = Context(manager_name="manager", cluster_name="wazuh", node_name="node01", mitre=shown_mitre)
 
 

@@ -19,7 +19,7 @@ from garrison.cli.ruleset.line_template import LineTemplate, escaped, find_templ
 from garrison.core.errors import GarrisonError
 
 MAX_FIELD_CONDITIONS = 8
-"""Conditions of a rule for JSON. Halved: the deciding field may be missing; doubled: more for the author to delete."""
+"""Conditions of a rule for JSON."""
 _USUAL_NAMES = {
     "srcip": re.compile(rb"(?i)(?:(?:client|remote|source|src)[._]?)?(?:ip|addr|ip_?address)"),
     "dstuser": re.compile(rb"(?i)user[._]?name|account|login"),

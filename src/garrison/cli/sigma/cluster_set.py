@@ -17,7 +17,7 @@ from garrison.core.errors import RuleError, StoreError
 from garrison.core.log import printable
 
 MAX_LISTED = 20
-"""Listed rules of each kind of change. Halved: a monthly update is cut short; doubled: the rehearsal scrolls away."""
+"""Listed rules of each kind of change."""
 
 
 def files_of(home: Path, name: str) -> SigmaSetFiles:

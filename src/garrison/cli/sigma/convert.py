@@ -22,7 +22,7 @@ from garrison.sigma.convert import MAX_FILE_BYTES, Conversion, SourceOptions, co
 from garrison.sigma.rule_ids import RuleNumbers
 
 MAX_FILES = 20_000
-"""Half refuses several large collections at once; twice lets a wrong folder, such as /, run longer."""
+"""Files of one run, so that a wrong folder such as / ends soon."""
 SUFFIXES = (".yml", ".yaml")
 
 

@@ -15,7 +15,7 @@ from garrison.core.errors import Refused
 from garrison.core.rpc import TABLE, A, Document, Question, T, plain
 
 CALL_WITHIN_S = 60.0
-"""Halved, a search that waits for its turn is cut off; doubled, a command waits longer for a node that hangs."""
+"""Time for one call of the API. A search may first wait for its turn."""
 
 QueryValues = Mapping[str, object]
 

@@ -24,7 +24,6 @@ from garrison.core.errors import PeerError, Refused, StoreError
 from garrison.core.rpc import A, Document, Question, answer_type, encode, parse
 
 CONNECT_WITHIN_S = 10.0
-"""Halved, a handshake with a busy node fails; doubled, a wrong address is reported later."""
 LOG_IN, RENEW = "/security/user/authenticate", "/x/v1/token"
 
 

@@ -12,7 +12,7 @@ from garrison.core.errors import GarrisonError, error_text
 from garrison.core.log import printable
 
 MAX_CELL_CHARS = 160
-"""Halved, the text of a usual alert is cut off; doubled, one long cell makes most terminals wrap every row."""
+"""A table cuts a longer cell."""
 
 
 def add_json_option(parser: argparse.ArgumentParser) -> None:

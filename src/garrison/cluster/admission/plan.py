@@ -12,21 +12,17 @@ from dataclasses import dataclass
 from enum import Enum
 
 FAULTY_AFTER_S = 5.0
-"""Time that the outputs may fail before agents are sent away. Halved, a short disk stall moves all agents; doubled,
-more alerts wait in memory."""
+"""Time that the outputs may fail before agents are sent away."""
 
 HEALTHY_AFTER_S = 3.0
-"""Time that the outputs must work before the node accepts agents again. Halved, a disk that fails now and then moves
-agents more often; doubled, the node stays closed for longer."""
+"""Time that the outputs must work before the node accepts agents again."""
 
 REOPEN_DISK_FACTOR = 2
-"""A node with a full disk opens again when this many times the limit is free. Halved, it opens and closes at the limit;
-doubled, it stays closed until much more space is free."""
+"""A node with a full disk opens again when this many times the limit is free."""
 
 
 REOPEN_FREE_SHARE = 50
-"""A full node opens again when one in this many places is free. Halved, it stays closed for longer; doubled, it opens
-and closes more often."""
+"""A full node opens again when one in this many places is free."""
 
 CUT_OFF_CLOSED_S = 15.0
 """A node that is cut off closes its port for this time after an agent that it could not look up. The agent tries again

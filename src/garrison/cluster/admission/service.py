@@ -21,7 +21,6 @@ from garrison.core.tasks import Stop, every
 log = logging.getLogger(__name__)
 
 CHECK_EVERY_S = 1.0
-"""Halved, the checks cost twice as much; doubled, a full disk is noticed later and more alerts wait."""
 
 
 KEEPS_ITS_AGENTS = frozenset({Reason.DRAINING, Reason.FULL, Reason.CUT_OFF})

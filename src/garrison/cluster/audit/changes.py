@@ -19,11 +19,10 @@ MAX_KEPT = 1_000
 """Entries in the journal. An older one moves to the log of the node that records the next change."""
 
 MAX_ABOUT = 300
-"""Characters of a text. Halved, long lists of agents are cut off sooner; doubled, the journal needs more memory."""
+"""Characters of a text."""
 
 MAX_NAMED = 20
-"""Agents of one entry that are named by id. Halved, fewer can be looked up later; doubled, the text is cut off
-sooner."""
+"""Agents of one entry that are named by id."""
 
 Kind = Literal[
     "configuration pushed",

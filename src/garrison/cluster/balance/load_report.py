@@ -10,7 +10,6 @@ from garrison.core.clock import Clock
 from garrison.core.tasks import Stop, every
 
 CHECK_EVERY_S = 1.0
-"""Halved, the node list changes twice as often; doubled, balancing works with older figures."""
 
 
 class LoadReport:

@@ -16,16 +16,13 @@ from dataclasses import dataclass
 from garrison.coordination.identity.node_info import NodeInfo
 
 EVENTS_SHARE = 1 / 3
-"""Part of the load that comes from events. Halved, nodes with busy agents stay loaded; doubled, a burst of events moves
-more agents."""
+"""Part of the load that comes from events."""
 
 MIN_EVENTS_PER_S = 10.0
-"""Events per second of all nodes, below which only agents count. Halved, a few lines can move agents; doubled, small
-but uneven event loads stay."""
+"""Events per second of all nodes, below which only agents count."""
 
 MIN_MEAN_AGENTS = 10
-"""Mean number of agents per node, below which only agents count. Halved, one busy agent can outweigh several others;
-doubled, small clusters ignore their events."""
+"""Mean number of agents per node, below which only agents count."""
 
 _SLACK = 1e-9
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 
 SMOOTHED_OVER_S = 30.0
-"""Halved, a short burst of events moves agents; doubled, a lasting change is noticed later."""
+"""The time over which rates are averaged, so that a short burst moves no agents."""
 
 
 class Rate:

@@ -32,15 +32,12 @@ from garrison.wire.names import compare_versions
 log = logging.getLogger(__name__)
 
 CHECK_EVERY_S = 1.0
-"""Halved, the checks cost twice as much; doubled, each batch takes a little longer."""
 
 MAX_UNHELPFUL = 2
-"""Batches without an improvement, after which requested balancing ends. Halved, one unlucky batch ends it; doubled,
-agents move in vain more often."""
+"""Batches without an improvement, after which requested balancing ends."""
 
 RETRY_AFTER_S = 15.0
-"""Pause after a batch without an improvement. Halved, late arrivals are missed in the next plan; doubled, requested
-balancing takes longer."""
+"""Pause after a batch without an improvement."""
 
 RECONNECT_SINCE = "v4.3.0"
 """Agents from this version on reconnect when they are asked to."""

@@ -15,48 +15,41 @@ from dataclasses import dataclass, field, replace
 from garrison.cluster.balance.plan import Move
 
 REFUSED_FOR_S = 60.0
-"""Time that the former node refuses a moved agent. A stock agent tries 5 times in 40 s before it uses its next address.
-Halved, the agent returns to the same node; doubled, an agent without another address is away for longer."""
+"""Time that the former node refuses a moved agent. A stock agent tries 5 times in 40 s before it uses its next
+address."""
 
 PASSED_ON_FOR_S = 15.0
 """Time that the other nodes which give agents away refuse a moved agent, so that a balancer that takes the nodes in turn
 passes it on. It covers two attempts of an agent."""
 
 MOVED_WITHIN_S = 150.0
-"""Time in which a moved agent must arrive at another node. Halved, slow agents are pinned by mistake; doubled, each
-failed batch takes longer."""
+"""Time in which a moved agent must arrive at another node."""
 
 EVALUATED_AFTER_S = 7.0
-"""Time between the last arrival and the evaluation. Halved, the node list does not show the new loads yet; doubled,
-balancing takes longer."""
+"""Time between the last arrival and the evaluation."""
 
 BETWEEN_BATCHES_S = 5.0
-"""Halved, agents reconnect in denser waves; doubled, balancing takes longer."""
 
 COOLDOWN_S = 3600.0
-"""Halved, the same agent reconnects more often; doubled, fewer agents can be moved after a change."""
+"""Time before the same agent is moved again."""
 
 PINNED_S = 86400.0
-"""Halved, an agent without another address is moved in vain more often; doubled, a corrected address list takes effect
-later."""
+"""Time for which an agent that knows no other address is left alone."""
 
 MAX_PAUSE_S = 3600.0
-"""Halved, useless batches are repeated more often; doubled, a new chance to balance is used later."""
+"""The longest pause after batches that did not help."""
 
 MAX_REMEMBERED = 50_000
-"""Remembered agents of each kind; the oldest are forgotten first. Halved, a large cluster may move an agent again too
-soon; doubled, the master needs more memory."""
+"""Remembered agents of each kind; the oldest are forgotten first."""
 
 STEADY_AFTER_ELECTION_S = 60.0
-"""Halved, a new master may plan before it knows all agents; doubled, balancing starts later."""
+"""Time for a new master to learn of all agents before it plans."""
 
 STEADY_AFTER_TROUBLE_S = 15.0
-"""Time without trouble before agents move. Halved, a load balancer may still leave out a node that accepts agents
-again; doubled, balancing starts later."""
+"""Time without trouble before agents move."""
 
 AWAY_FOR_S = 600.0
-"""Time that a missing node counts as down rather than removed. Halved, agents move while a node restarts slowly;
-doubled, a removed node stops balancing for longer."""
+"""Time that a missing node counts as down rather than removed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -42,7 +42,7 @@ from garrison.core.unix_path import short_socket_path
 SOCKET = "queue/sockets/control"
 PACKAGED_HOMES = (Path("/var/lib/garrison"), Path("/var/lib/garrison-agent"))
 MAX_ANSWER_BYTES = 256 * 1024 * 1024
-"""Halved, the list of a very large cluster is cut off; doubled, a faulty node can fill more memory of a tool."""
+"""One answer of a node, such as the agents of a very large cluster."""
 
 
 class NotRunning(GarrisonError):

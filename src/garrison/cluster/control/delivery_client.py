@@ -22,8 +22,7 @@ log = logging.getLogger(__name__)
 
 
 MAX_AT_ONCE = 200
-"""Orders that an acceptor process gets before it answers the first one. Halved, an order to many agents takes longer;
-doubled, more orders wait in memory."""
+"""Orders that an acceptor process gets before it answers the first one."""
 
 
 class Delivery:

@@ -26,10 +26,10 @@ from garrison.core.unix_path import short_socket_path
 log = logging.getLogger(__name__)
 
 MAX_QUESTION_BYTES = 512 * 1024
-"""Halved, a large pushed configuration is refused; doubled, each open connection may use more memory."""
+"""One request of a tool, such as a pushed configuration."""
 
 QUESTION_WITHIN_S = 10.0
-"""Halved, a tool on a busy host is cut off; doubled, a silent connection stays open for longer."""
+"""Time for a tool to send its request."""
 
 
 RunCommand = Callable[[Question[Any], str], Awaitable[Any]]

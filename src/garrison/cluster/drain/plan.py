@@ -16,28 +16,22 @@ from dataclasses import dataclass, field, replace
 from garrison.coordination.identity.node_info import NodeInfo
 
 BATCH_OF_NEIGHBOR = 25
-"""Agents per batch for each node that accepts agents. Halved, a drain takes twice as long; doubled, agents wait longer
-for their new node."""
+"""Agents per batch for each node that accepts agents."""
 
 MIN_PAUSE_S = 1.0
-"""Halved, agents reconnect in denser waves; doubled, a drain takes longer."""
 
 MAX_PAUSE_S = 60.0
-"""Halved, more agents leave while earlier ones are still missing; doubled, a drain takes longer after a failure."""
 
 
 ARRIVES_WITHIN_S = 120.0
 """Time in which an asked agent must arrive. A stock agent tries 5 times with 10 s after each, then enrolls, and then
-uses its next address. Halved, agents that still try are reported as missing; doubled, a real failure slows the drain
-later."""
+uses its next address."""
 
 ASK_AGAIN_S = 90.0
-"""Halved, agents that are about to leave are asked twice; doubled, an agent that missed the request stays for
-longer."""
+"""Time before an agent that did not leave is asked again."""
 
 MAX_STRAYED = 1000
-"""Missing agents that are remembered by id; the rest is only counted. Halved, late arrivals are corrected for fewer of
-them; doubled, the state needs more memory."""
+"""Missing agents that are remembered by id; the rest is only counted."""
 
 
 def blocker(agents: int, neighbors: Sequence[NodeInfo]) -> str | None:

@@ -17,7 +17,6 @@ from garrison.core.tasks import Stop, every
 log = logging.getLogger(__name__)
 
 CHECK_EVERY_S = 0.5
-"""Halved, the checks cost twice as much; doubled, a drain takes longer."""
 
 
 class DrainableServer(Protocol):

@@ -28,15 +28,13 @@ from garrison.core.errors import ConfigError, PeerError, Refused
 from garrison.core.rpc import encode
 
 MAX_ANSWER_BYTES = 900_000
-"""Size of one answer, a little below the limit of a call. Halved, nodes with many settings cannot answer; doubled, the
-call fails."""
+"""Size of one answer, a little below the limit of a call."""
 
 SHOWN_DIGEST = 16
-"""Characters of a digest. Halved, different files may look equal; doubled, the answers are longer."""
+"""Characters of a digest."""
 
 MAX_OWN_FILE = 1 << 20
-"""Bytes of a certificate or key that are compared. Halved, changes at the end of a long chain are missed; doubled,
-reading takes longer."""
+"""Bytes of a certificate or key that are compared."""
 
 
 Unapplied = Callable[[], Awaitable[list[str]]]

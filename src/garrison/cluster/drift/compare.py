@@ -66,16 +66,13 @@ OWN_FILES = "each host may have a certificate of its own"
 
 
 MAX_FILES = 8
-"""Configuration files of one node. Halved, a node with pushed versions cannot answer; doubled, a faulty node can send
-more."""
+"""Configuration files of one node."""
 
 MAX_LISTED_FILES = 5_000
-"""Shared files with a digest of their own. Halved, differences in large clusters are not located; doubled, the answer
-may be too long."""
+"""Shared files with a digest of their own."""
 
 MAX_TEXT, MAX_UNAPPLIED = 1_000, 50
-"""Characters of a reason, and sections that are not in use. Halved, reports are cut off; doubled, a faulty node can send
-more."""
+"""Characters of a reason, and sections that are not in use."""
 
 _Text = Annotated[str, Meta(max_length=MAX_TEXT)]
 _Settings = Annotated[tuple[Setting, ...], Meta(max_length=MAX_SETTINGS)]

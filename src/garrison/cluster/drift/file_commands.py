@@ -21,10 +21,10 @@ from garrison.core.log import printable
 from garrison.filesync.manifest import kind_of
 
 MAX_BYTES = 256 * 1024
-"""Halved, ordinary rule files are refused; doubled, a comparison uses more memory and time."""
+"""The largest file that is compared."""
 
 MAX_LINES = 5_000
-"""Halved, ordinary rule files are refused; doubled, a comparison may take four times as long."""
+"""Lines of a file that is compared. The time grows with their square."""
 
 CLUSTER = "(cluster)"
 

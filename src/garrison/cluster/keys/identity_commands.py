@@ -43,7 +43,7 @@ from garrison.wire.names import MAX_GROUPS, is_valid_name
 
 ROLES = ("worker", "master")
 MAX_ADDRESSES = 16
-"""Addresses of one identity. Halved, a node with many networks gets none; doubled, its certificate is longer."""
+"""Addresses of one identity."""
 
 
 log = ClusterAdapter("Identity", "Main")

@@ -28,11 +28,9 @@ from garrison.core.log import ClusterAdapter
 from garrison.core.rpc import Acknowledged, Question
 
 BACK_WITHIN_S = 30.0
-"""Time for an engine member to restart. Halved, a slow disk stops the change; doubled, a failed member is reported
-later."""
+"""Time for an engine member to restart."""
 
 CHECK_EVERY_S = 0.25
-"""Halved, waiting causes twice as many calls; doubled, each restart of a member takes slightly longer."""
 
 
 log = ClusterAdapter("Key", "Main")

@@ -19,12 +19,10 @@ from garrison.registry.statuses.model import decode_report, encode_status
 from garrison.registry.statuses.store import AgentStatusTable
 
 CLAIM_WITHIN_S = 1.0
-"""Time for the other node's answer while an agent waits. Halved, a busy node counts as down; doubled, agents wait for
-longer when a node is down."""
+"""Time for the other node's answer while an agent waits."""
 
 RELEASED_WITHIN_S = 3.0
-"""Time for the other node's answer. Halved, a busy node loses its agent; doubled, the answer comes later than the
-restricted node waits for the gateway."""
+"""Time for the other node's answer."""
 
 
 async def may_take(

@@ -23,7 +23,7 @@ from garrison.core.errors import PeerError, Refused
 
 BUCKET, KEY = "members", "now"
 MAX_FORMER = 50
-"""Former lists. Halved, a node that was down for many changes must be edited by hand; doubled, the entry is longer."""
+"""Former lists."""
 
 
 Addresses = tuple[str, ...]

@@ -29,11 +29,9 @@ log = ClusterAdapter("Members", "Main")
 module_log = logging.getLogger(__name__)
 
 CHECK_EVERY_S = 2.0
-"""Halved, the engine answers twice as many questions; doubled, a change of members takes longer."""
 
 STEPS_AT_ONCE = 40
-"""Steps of one check. Halved, a change of many tables takes more checks; doubled, one check keeps the engine busy for
-longer."""
+"""Steps of one check."""
 
 
 def write_nodes(home: Home, members: Addresses) -> None:

@@ -18,11 +18,9 @@ from garrison.registry.takeover_store import Takeover, drop_takeover, keys_text,
 log = logging.getLogger(__name__)
 
 MAX_FAULTS = 1000
-"""Faults that one answer and one log name; the rest is a count. Halved, more faults must be searched by hand; doubled,
-the answer is longer."""
+"""Faults that one answer and one log name; the rest is a count."""
 
 RETRY_S = 5.0
-"""Halved, a failing engine gets twice as many calls; doubled, the agents' ports open later after a fault."""
 
 
 class BackupCommands:

@@ -48,15 +48,12 @@ from garrison.registry.recovery_store import plan_from, write_back
 from garrison.registry.sync import TABLE_KEY
 
 TAKEN_WITHIN_S = 60.0
-"""Time for all nodes to load the restored data. Halved, busy nodes are reported as late; doubled, the command waits for
-longer."""
+"""Time for all nodes to load the restored data."""
 
 CHECK_EVERY_S = 0.5
-"""Halved, waiting causes twice as many calls; doubled, the command ends slightly later."""
 
 MAX_LEFT = 1000
-"""Agents that are named because they were not restored. Halved, more must be searched by hand; doubled, the answer is
-longer."""
+"""Agents that are named because they were not restored."""
 
 
 class Users(Protocol):

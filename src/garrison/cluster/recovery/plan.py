@@ -18,8 +18,7 @@ from garrison.coordination.table_id import TableCopy, TableId
 from garrison.core.rpc import Count
 
 MAX_TEXT = 400
-"""Characters of a text in a snapshot. Halved, long alarms make a snapshot invalid; doubled, a faulty node can send
-more."""
+"""Characters of a text in a snapshot."""
 
 _Text = Annotated[str, Meta(max_length=MAX_TEXT)]
 _Copies = Annotated[Mapping[_Text, TableCopy], Meta(max_length=100)]

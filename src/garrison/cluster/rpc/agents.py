@@ -12,15 +12,13 @@ from garrison.core.rpc import Acknowledged, Document, PlainNames, Question, Via,
 from garrison.ingest.ports import AgentTraffic
 
 REQUEST_WITHIN_S = 70.0
-"""Time for an agent's answer that another node passes on. Halved, slow answers of agents are lost; doubled, a tool waits
-for longer when that node is down."""
+"""Time for an agent's answer that another node passes on."""
 
 MAX_ORDERED_AGENTS = 100_000
-"""Agents of one order. Halved, an order to a full cluster must be split; doubled, one order keeps the node busy for
-longer."""
+"""Agents of one order."""
 
 MAX_IN_A_CALL = 500
-"""Halved, an order to many agents needs more calls; doubled, the answer may come too late."""
+"""Agents of one order between nodes."""
 
 
 AgentId = Annotated[str, text_limit(8)]

@@ -18,12 +18,10 @@ from garrison.cluster.settings.versions import (
 from garrison.core.rpc import Name, PlainNames, Question, SignedQuestion, Via, row, text_limit
 
 CHECKED_WITHIN_S = 15.0
-"""Time for a node to check a text. Halved, a large ruleset on a slow host refuses the push; doubled, a node that is
-down delays it for longer."""
+"""Time for a node to check a text."""
 
 PUSHED_WITHIN_S = 80.0
-"""Time for the master's answer. Halved, the answer of a slow push is lost; doubled, a tool waits for longer when the
-master is down."""
+"""Time for the master's answer."""
 
 
 _Message = Annotated[str, text_limit(MAX_MESSAGE)]

@@ -15,19 +15,16 @@ from garrison.coordination.terms import MasterTerm
 from garrison.core.rpc import ANSWER_WITHIN_S, Name, Question, Via, row
 
 MASTER_ANSWERS_WITHIN_S = 15.0
-"""Time for the master to store a change. Halved, the change seems to fail on a busy master; doubled, a tool waits for
-longer when the master is down."""
+"""Time for the master to store a change."""
 
 HAND_OVER_WITHIN_S = LEASE_S
-"""Time for the next master to take over. Halved, a hand-over is reported as failed too early; doubled, a tool waits for
-longer after a real failure."""
+"""Time for the next master to take over."""
 
 MAX_MOVED = 500
-"""Agents of one call. Halved, large batches are refused; doubled, more agents reconnect at the same moment."""
+"""Agents of one call."""
 
 MAX_REFUSED_S = 3600
-"""Longest time that a node may refuse a moved agent. Halved, agents return sooner; doubled, an agent without another
-node waits for longer."""
+"""Longest time that a node may refuse a moved agent."""
 
 
 @row("terms", Via.SOCKET)

@@ -24,16 +24,13 @@ from garrison.core.rpc import (
 )
 
 STEP_WITHIN_S = 10.0
-"""Time for one step of a key rotation. Halved, a busy node stops the change; doubled, a node that is down delays it
-for longer."""
+"""Time for one step of a key rotation."""
 
 ROTATED_WITHIN_S = 120.0
-"""Time for the whole rotation. Halved, a large cluster needs the command twice; doubled, a tool waits for longer after a
-failure."""
+"""Time for the whole rotation."""
 
 ENROLLED_WITHIN_S = 8.0
-"""Time for the master's answer. Halved, enrollments fail on a busy master; doubled, an agent waits for longer before it
-tries another node."""
+"""Time for the master's answer."""
 
 
 _Hosts = Annotated[

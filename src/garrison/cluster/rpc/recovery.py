@@ -11,8 +11,7 @@ from garrison.core.errors import Fault
 from garrison.core.rpc import Acknowledged, Question, SignedQuestion, Via, row
 
 WRITTEN_WITHIN_S = 300.0
-"""Time to write the data back; 100,000 agents take about a minute. Halved, a slow disk makes the command fail; doubled,
-a tool waits for longer after a failure."""
+"""Time to write the data back; 100,000 agents take about a minute."""
 
 
 class RegistryExport(Struct, frozen=True):

@@ -14,8 +14,7 @@ from garrison.cluster.status.report import NodeReport
 from garrison.core.rpc import Document, Question, Via, row
 
 REPORT_WITHIN_S = 2.0
-"""Time for a node's report. Halved, busy nodes are shown as silent; doubled, a node that is down delays the status for
-longer."""
+"""Time for a node's report."""
 
 
 Minutes = Annotated[int, Meta(ge=1, le=MAX_MINUTES)]

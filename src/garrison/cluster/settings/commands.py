@@ -66,12 +66,10 @@ from garrison.core.log import ClusterAdapter, printable
 from garrison.core.rpc import SignedQuestion
 
 TAKEN_WITHIN_S = 20.0
-"""Time for all nodes to use a version. Halved, a slow node makes the push fail; doubled, a faulty version stays in use
-for longer."""
+"""Time for all nodes to use a version."""
 
 
 CHECK_EVERY_S = 0.2
-"""Halved, waiting causes twice as many calls; doubled, a push ends slightly later."""
 
 
 log = ClusterAdapter("Configuration", "Main")

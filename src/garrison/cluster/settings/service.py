@@ -36,8 +36,7 @@ from garrison.core.tasks import Stop, every, follow
 log = logging.getLogger(__name__)
 
 RETRY_EVERY_S = 30.0
-"""Interval for retries of a refused version and for checks of the files. Halved, a faulty version is checked twice as
-often; doubled, an edit stays for longer."""
+"""Interval for retries of a refused version and for checks of the files."""
 
 
 class PushedConfig:

@@ -23,22 +23,19 @@ from garrison.core.rpc import text_limit
 
 BUCKET = "pushed"
 MAX_KEPT = 200
-"""Stored versions. Halved, older ones cannot be restored; doubled, reading the history takes longer."""
+"""Stored versions."""
 
 MAX_KEPT_BYTES = 4 << 20
-"""Size of all stored versions. Halved, large versions are removed sooner; doubled, each node loads more at its
-start."""
+"""Size of all stored versions."""
 
 MAX_MESSAGE = 500
-"""Characters of a message. Halved, explanations must be shorter; doubled, the history is longer."""
+"""Characters of a message."""
 
 MAX_NODES = 100
-"""Nodes with a text of their own. Halved, large clusters cannot use such texts; doubled, a version may be too large for
-the engine."""
+"""Nodes with a text of their own."""
 
 MAX_TOGETHER = 4 * MAX_BYTES
-"""Size of all texts of one version. Halved, clusters with many texts for single nodes cannot push; doubled, a version
-may be too large for the engine."""
+"""Size of all texts of one version."""
 
 
 PushedText = Annotated[str, text_limit(MAX_BYTES)]

@@ -18,11 +18,9 @@ from garrison.registry.statuses.store import AgentStatusTable
 log = logging.getLogger(__name__)
 
 CHECK_EVERY_S = 5.0
-"""Halved, the table of all agents is searched twice as often; doubled, agents are marked as disconnected later."""
 
 TAKEOVER_S = 15.0
-"""A new master also raises alerts that were due within this time before. Halved, alerts from the time without a master
-are lost; doubled, more alerts are raised twice."""
+"""A new master also raises alerts that were due within this time before."""
 
 EmitEvent = Callable[[Agent, bytes, bytes, float], None]
 

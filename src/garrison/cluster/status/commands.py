@@ -35,7 +35,7 @@ from garrison.core.errors import FabricError, Refused
 from garrison.registry.statuses.model import AgentStatus
 
 PROBES = 3
-"""Questions about a node's clock. Halved, one slow answer distorts the difference; doubled, the status takes longer."""
+"""Questions about a node's clock."""
 
 
 class StatusCommands:

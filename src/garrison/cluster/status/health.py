@@ -23,19 +23,16 @@ from garrison.cluster.status.report import NodeReport
 from garrison.config.sections.checks import is_address, is_loopback
 
 LOW_DISK_SHARE = 0.10
-"""Free share of a disk below which a warning is shown. Halved, less time is left to act; doubled, large disks warn
-without need."""
+"""Free share of a disk below which a warning is shown."""
 
 MAX_OFFSET_S = 1.0
-"""Halved, ordinary differences of clocks cause warnings; doubled, events of two nodes may be sorted wrongly without a
-warning."""
+"""A greater difference between two clocks is a warning, because events may be sorted wrongly."""
 
 MAX_WAITING_BYTES = 8 << 20
-"""Halved, a short burst of alerts causes a warning; doubled, a slow disk is noticed later."""
+"""More unwritten alerts are a warning of a slow disk."""
 
 MAX_LAG = 1_000
-"""Entries that a member may be behind. Halved, ordinary load causes warnings; doubled, a slow member is noticed
-later."""
+"""Entries that a member may be behind."""
 
 
 class Severity(IntEnum):

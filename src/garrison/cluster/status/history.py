@@ -22,7 +22,7 @@ from garrison.registry.statuses.model import State
 
 STEP_S = 60
 MAX_MINUTES = 1440
-"""Halved, views reach back half a day only; doubled, each node needs twice the memory for them."""
+"""Minutes of a node's figures that views can show: one day."""
 
 BANDS = {"low": range(7), "medium": range(7, 12), "high": range(12, 17)}
 """Alert levels that are counted together."""

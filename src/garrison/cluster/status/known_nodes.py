@@ -18,8 +18,7 @@ from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.rpc import decode
 
 MAX_KNOWN_NODES = 1_000
-"""More nodes are not stored. Halved, the limit is still far above the largest cluster; doubled, the list can be
-longer."""
+"""More nodes are not stored."""
 
 
 def known_of(node_info: NodeInfo) -> NodeInfo:

@@ -21,7 +21,6 @@ log = logging.getLogger(__name__)
 
 BUCKET = "known_nodes"
 CHECK_EVERY_S = 2.0
-"""Halved, the lists are compared twice as often; doubled, a new node is stored later."""
 
 
 class KnownNodes:

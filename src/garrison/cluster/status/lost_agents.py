@@ -14,15 +14,13 @@ from garrison.registry.model import Agent
 from garrison.registry.statuses.model import NO_KEEPALIVE, SHUTDOWN_RECEIVED, AgentStatus
 
 FALL_WITHIN_S = 300.0
-"""Losses within this time count as one. Halved, a slow loss is split in two; doubled, laptops that leave in the evening
-are joined."""
+"""Losses within this time count as one."""
 
 FALL_KEPT_S = 24 * 3600.0
-"""A loss of many agents stays a problem for this time, unless they return. Halved, it may be missed over night;
-doubled, agents that were retired cause a warning for longer."""
+"""A loss of many agents stays a problem for this time, unless they return."""
 
 MIN_FALL = 3
-"""Agents that make a warning. Halved, one restarted host is enough; doubled, small sites get no warning."""
+"""Agents that make a warning."""
 
 MAX_NAMED = 20
 """Agents without a node that a drain and the status name. The others are counted."""

@@ -17,15 +17,12 @@ from garrison.registry.statuses.model import AgentStatus
 log = logging.getLogger(__name__)
 
 CHECK_EVERY_S = 60.0
-"""Halved, the table of all agents is searched twice as often; doubled, agents are removed up to two minutes late."""
 
 MAX_SHARE = 0.1
-"""Largest share of all agents that is removed at once; more is a network failure. Halved, retired groups of hosts stay;
-doubled, a smaller failure removes agents."""
+"""Largest share of all agents that is removed at once; more is a network failure."""
 
 MIN_FOR_SHARE_CHECK = 10
-"""Agents that are removed whatever their share is. Halved, small sites keep old agents; doubled, a network failure can
-remove most agents of a small site."""
+"""Agents that are removed whatever their share is."""
 
 EmitEvent = Callable[[Agent, bytes, bytes, float], None]
 

@@ -13,7 +13,7 @@ from garrison.cluster.status import health
 from garrison.cluster.status.health import ClusterView, NodeView
 
 MIN_FREE_BYTES = 1 << 30
-"""Halved, a new release may not fit beside the old one; doubled, small hosts are refused without need."""
+"""Free disk space for a new release beside the old one."""
 
 UpgradeRole = Literal["worker", "member", "candidate", "master"]
 ORDER: tuple[UpgradeRole, ...] = ("worker", "member", "candidate", "master")

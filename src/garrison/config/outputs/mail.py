@@ -17,7 +17,7 @@ from garrison.config.sections.checks import host_check
 from garrison.config.sections.reading import Section
 
 REPORT_TIMEOUT_S = 3600
-"""Time to count and send the alerts of one day. Half fails for some 30 million alerts; twice notices a hang later."""
+"""Time to count and send the alerts of one day."""
 
 GLOBAL_OPTIONS = (
     "email_from email_idsname email_log_source email_maxperhour email_notification email_reply_to email_to "

@@ -6,10 +6,10 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 MAX_OUTPUTS = 200
-"""Half may refuse a site with many recipients; twice as many load the node more, because each reads all alerts."""
+"""Outputs of one node. Each reads all alerts."""
 
 TIMEOUT_S = 30
-"""Default time for one batch. Half repeats batches of a busy destination; twice notices a dead one later."""
+"""Default time for one batch."""
 
 
 class DestinationConfig(Protocol):

@@ -18,8 +18,7 @@ from garrison.query.syntax import QueryError
 SCHEMAS = ("wazuh", "ecs", "ocsf")
 
 MIN_TOKEN_CHARS = 8
-"""Parts of a secret from this length on are masked alone, too. Half masks ordinary words; twice shows
-short tokens."""
+"""Parts of a secret from this length on are masked alone, too."""
 
 _TOKEN = re.compile(rf"""[^/?&=:@#,\s"']{{{MIN_TOKEN_CHARS},}}""")
 

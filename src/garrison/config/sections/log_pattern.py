@@ -18,35 +18,31 @@ import pcre2
 import re2
 
 MAX_MEMORY_BYTES = 256 << 10
-"""Memory of one RE2 expression. Halving it slows large expressions down; doubling it takes memory on every host."""
+"""Memory of one RE2 expression."""
 
 MAX_COUNTED_BYTES = 4096
-"""Bytes of a line that PCRE2 reads. Half as many miss more matches; twice as many double the cost of a slow search."""
+"""Bytes of a line that PCRE2 reads."""
 
 MAX_STEPS = 200_000
-"""Steps of PCRE2 at one position: two milliseconds. Half as many may stop harmless patterns, which need some ten
-thousand; twice as many double the cost of a slow one."""
+"""Steps of PCRE2 at one position: two milliseconds."""
 
 SLOW_S = 0.01
-"""Unit for the time of slow searches. Harmless ones take microseconds. Half of it disables slow patterns sooner; twice as
-much later."""
+"""Unit for the time of slow searches. Harmless ones take microseconds."""
 
 MAX_SLOW = 100
-"""Slow searches until a pattern is disabled, which costs an agent one second in all. Half as many may disable a pattern
-for a few odd lines; twice as many double that cost."""
+"""Slow searches until a pattern is disabled, which costs an agent one second in all."""
 
 MAX_TRIED_STEPS = 500_000
-"""Steps of PCRE2 in a trial. Harmless patterns need some thousands. Half as many may refuse them; twice as many double
-the time of a check."""
+"""Steps of PCRE2 in a trial. Harmless patterns need some thousands."""
 
 MAX_TRIED_REPEATS = 36
-"""Repetitions of a word in a trial. Half as many miss dangerous patterns; twice as many refuse harmless ones."""
+"""Repetitions of a word in a trial."""
 
 MAX_TRIED_WORDS = 40
-"""Half as many may miss a dangerous pattern with many words; twice as many double the time of a check."""
+"""Words of a pattern from which the trial builds its inputs."""
 
 MAX_TRIED_GROUPS = 10
-"""Half as many may miss the last groups of a long pattern; twice as many double the time of a check."""
+"""Groups of a pattern that the trial repeats."""
 
 
 class BadPattern(ValueError):

@@ -36,10 +36,9 @@ _MAX_MAIL_LEVEL = 255
 """Stock files set a level above 16, the highest of a rule, to get no mail."""
 
 _MAX_LAYOUT = 4_096
-"""Characters of a layout. Half as many may refuse detailed ones; twice as many make each alert more costly."""
+"""Characters of a layout."""
 
 _MIN_ROTATE_S = 600
-"""Halving it allows twice as many files; doubling it refuses intervals of existing configurations."""
 
 _MAX_SESSIONS, _MAX_SESSION_S, _MAX_BEFORE_REFUSAL = 500, 31_536_000, 65_534
 """The limits of a stock manager, so that both read `<rule_test>` alike."""

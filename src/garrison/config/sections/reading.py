@@ -30,8 +30,7 @@ _SIZE = re.compile(r"([0-9]{1,12})([KMGkmg]?)[Bb]?")
 _BYTES = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30}
 _SHOWN_CHARS = 60
 _MAX_FAULTS = 500
-"""Errors and warnings of one file, each. Half as many hide some of a large file; twice as many fill a log with
-repetitions."""
+"""Errors and warnings of one file, each."""
 
 
 def whole(text: str) -> int | None:

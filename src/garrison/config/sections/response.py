@@ -24,17 +24,17 @@ MAX_TIMEOUT_S = 2**31 - 1
 """The largest `<timeout>` that stock managers read; a larger one is an error."""
 
 MAX_OFFENSES = 5
-"""Half as many may refuse existing configurations; twice as many count only after the fifth offense."""
+"""Entries of `<repeated_offenders>`."""
 
 MAX_REPEATED_MIN = MAX_TIMEOUT_S // 60
 MAX_RESPONSES = 500
-"""Half as many may refuse a large site; twice as many make each alert more costly."""
+"""Active responses of one configuration. Each adds to the cost of an alert."""
 
 MAX_WHITE_LIST = 256
-"""Characters of an entry. Half as many may refuse long host names; longer ones match no host name."""
+"""Characters of an entry."""
 
 MAX_ARGUMENTS = 1_024
-"""Characters. Half as many may refuse valid commands; twice as many make each order longer."""
+"""Characters of a command's arguments."""
 
 _OF_UPGRADES = ("ca_store", "ca_verification")
 _OF_ORDERS = ("command", "location", "agent_id", "level", "rules_id", "rules_group", "timeout")

@@ -11,7 +11,7 @@ from garrison.console.visit import FormFields
 from garrison.core.batches import batched
 
 MAX_IN_A_CALL = 1000
-"""Agents in one API call. Half of it needs twice as many calls, and twice as many update the progress less often."""
+"""Agents in one API call."""
 
 MAX_SELECTED = 100_000
 """Agents in one order. The API lists no more at once."""

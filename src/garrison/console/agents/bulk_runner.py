@@ -11,7 +11,7 @@ from garrison.core.tasks import TaskSet
 
 MAX_REASONS = 20
 MAX_SHOWN_IDS = 10
-"""Reasons of failures, and agents for each. Halved, the report hides more; doubled, it is harder to scan."""
+"""Reasons of failures, and agents for each."""
 
 
 @dataclass(frozen=True, slots=True)

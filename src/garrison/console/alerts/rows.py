@@ -16,12 +16,11 @@ from typing import Any
 from garrison.console.texts.phrases import Phrasebook
 
 MAX_SHOWN = 16_000
-"""Characters of a log and of an alert's JSON. Half of it cuts more logs, and twice as much makes pages larger."""
+"""Characters of a log and of an alert's JSON."""
 MAX_FACTS = 40
 MAX_FACT = 300
 _MAX_DEPTH = 4
-"""The shown fields of an alert. Halved, more of them appear only in its JSON; doubled, one hostile log makes the page
-larger."""
+"""The shown fields of an alert."""
 
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9_]+(?:[.\-][A-Za-z0-9_]+)*")
 _PLAIN_VALUE = re.compile(r"[\w.@+-]+")

@@ -20,7 +20,7 @@ from garrison.console.tables import MARK, as_csv
 from garrison.console.visit import FormFields, Visit, path_part, query_text, values_of
 
 ROWS, MAX_ROWS = 50, 500
-"""Halved, a reader turns more pages; doubled, a page takes longer to render."""
+"""Rows of a page: by default, and at most."""
 ROWS_AT_ONCE = 10_000
 
 COLUMNS = (

@@ -22,7 +22,7 @@ ROWS = 100
 CONF = "agent.conf"
 XML = "application/xml"
 MAX_SHOWN_BYTES = 1 << 20
-"""Halved, fewer files open in the editor; doubled, a large file slows the browser."""
+"""The largest file that opens in the editor."""
 
 
 def routes() -> list[PageRoute]:

@@ -19,7 +19,7 @@ from garrison.console.visit import CHANGED, Visit, path_part, query_text
 
 LIST = "/x/v1/files/versions"
 MAX_COMPARED = 1 << 20
-"""Bytes of a version. Halved, fewer files show their changes; doubled, a comparison blocks for longer."""
+"""Bytes of a version."""
 
 
 def routes() -> list[PageRoute]:

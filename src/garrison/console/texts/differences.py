@@ -13,10 +13,9 @@ from itertools import groupby
 
 AROUND = 3
 MAX_COMPARED = 2000
-"""Lines between the equal beginning and the equal end. Longer parts count as replaced. Half of it gives coarser
-differences, and twice as many take four times as long."""
+"""Lines between the equal beginning and the equal end. Longer parts count as replaced."""
 MAX_SHOWN = 1500
-"""Halved, more of a large change is hidden; doubled, the page is twice as large."""
+"""Lines that a page shows of a change."""
 
 MINE, PARTED, THEIRS = "<<<<<<<", "=======", ">>>>>>>"
 

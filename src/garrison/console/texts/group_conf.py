@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from xml.parsers import expat
 
 MAX_DEPTH = 40
-"""Real files nest a few levels, so half would do. Doubled, a hostile file makes longer paths."""
+"""Real files nest a few levels, so half would do."""
 
 ADDING = frozenset(
     "agent_config localfile wodle directories ignore nodiff registry_ignore windows_registry registry_limit label policy "

@@ -13,7 +13,7 @@ from garrison.console.alerts.rows import AlertField, band_of, member
 
 MAX_REFUSALS = 40
 MAX_COUNTING = 10
-"""Rules in an explanation. Halved, the author's rule may be missing; doubled, it is harder to find."""
+"""Rules in an explanation."""
 
 Items = Sequence[Mapping[str, Any]]
 

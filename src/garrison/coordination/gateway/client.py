@@ -34,8 +34,7 @@ from garrison.core.tasks import Stop
 log = logging.getLogger(__name__)
 
 ASKED_WITHIN_S = 10.0
-"""Longer than `message.HELD_S`. Halved: requests for changes fail without changes. Doubled: a lost gateway is noticed
-later."""
+"""Longer than `message.HELD_S`."""
 
 
 class GatewayLink(EngineLink):

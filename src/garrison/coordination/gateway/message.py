@@ -41,11 +41,10 @@ CHUNK_BYTES = 512 * 1024
 """Part of a file in one answer to a node of 0.3.0, which names no length."""
 
 HELD_S = 5.0
-"""Time for which a gateway holds a request for changes while there are none. Halved: twice as many requests. Doubled:
-it is as long as the client waits."""
+"""Time for which a gateway holds a request for changes while there are none."""
 
 MAX_CALL_S = 90.0
-"""Longest call through a gateway. Halved: long commands fail. Doubled: a stolen node can hold requests for longer."""
+"""Longest call through a gateway."""
 
 ANY = "any"
 

@@ -36,7 +36,7 @@ from garrison.core.tasks import Stop, TaskSet, first_of, follow, keep_running, p
 log = logging.getLogger(__name__)
 
 MAX_ASKED = 32
-"""Requests of one node at a time. Halved: a busy node is refused. Doubled: a stolen node can cause twice the load."""
+"""Requests of one node at a time."""
 
 
 SHORT_LIVED_S = {"nodes": 10.0, "lease": 10.0}

@@ -18,7 +18,7 @@ from itertools import islice
 from garrison.coordination.link import BucketEntry, Removed
 
 MAX_REMEMBERED = 20_000
-"""Halved: a slow client reads the whole table again more often. Doubled: more memory for each table."""
+"""Changes that a gateway remembers. A client that is further behind reads the whole table again."""
 
 
 class GatewayTable:

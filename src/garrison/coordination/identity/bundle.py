@@ -24,7 +24,7 @@ from garrison.coordination.identity.certificates import Authorities, NodeCertifi
 from garrison.core.errors import PeerError
 
 MAX_BYTES = 64 * 1024
-"""A bundle has a few kilobytes, so half would do. Doubled, more of a wrong file is parsed."""
+"""A bundle has a few kilobytes, so half would do."""
 _PEM = re.compile(rb"-----BEGIN ([A-Z ]+)-----\n[A-Za-z0-9+/=\n]+-----END \1-----\n")
 
 

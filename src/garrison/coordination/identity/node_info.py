@@ -14,7 +14,7 @@ UNKNOWN_ROOM = 10_000
 """Free places that a node of an earlier release is assumed to have, because it does not report them."""
 
 MAX_TEXT = 256
-"""Characters of a text. Halved, long host names are refused; doubled, a faulty entry can be longer."""
+"""Characters of a text."""
 
 _Text = Annotated[str, Meta(max_length=MAX_TEXT)]
 _Port = Annotated[int, Meta(ge=0, le=65535)]

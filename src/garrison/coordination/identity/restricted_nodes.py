@@ -17,7 +17,7 @@ from garrison.core.errors import PeerError
 from garrison.core.rpc import decode
 
 MAX_ISSUED = 1000
-"""Halved: large clusters cannot add workers. Doubled: the engine's configuration file is longer."""
+"""Restricted nodes of a cluster. Each has an entry in the engine's configuration."""
 
 
 _ID = re.compile(r"[0-9a-f]{16}")

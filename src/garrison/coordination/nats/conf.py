@@ -27,17 +27,14 @@ from garrison.coordination.identity.restricted_nodes import RestrictedNode, user
 from garrison.core.errors import ConfigError, Fault
 
 MAX_MEMBERS = 7
-"""Halved, the cluster survives the loss of only one member; doubled, each election needs more votes."""
 MAX_REPLICAS = 5
 """JetStream keeps at most five copies of a stream."""
 
 MAX_PAYLOAD_BYTES = 2 << 20
-"""`link.MAX_VALUE_BYTES` with room for headers and envelopes. Halved: the longest values are refused. Doubled: more
-memory for each connection."""
+"""`link.MAX_VALUE_BYTES` with room for headers and envelopes."""
 
 MAX_CONNECTIONS = 16384
-"""Far more than a cluster needs. Halved: fewer silent connections can keep nodes out. Doubled: the engine may run out
-of file descriptors."""
+"""Far more than a cluster needs."""
 
 HEARD_BY_ISSUED = ("status.seen", "alerts.wanted")
 """Subjects that restricted nodes may subscribe to."""
@@ -47,7 +44,7 @@ MEMBERS_ASKED = "$SYS.REQ.SERVER.PING.JSZ"
 """The engine's own subjects: remove a member, and list the members."""
 
 TLS_TIME_LIMIT_S = 5
-"""Halved: slow machines cannot connect. Doubled: silent connections stay for longer."""
+"""Time for a peer's TLS handshake."""
 
 CATCH_UP_BYTES = 256 << 10
 """Bytes in flight to a member that copies a table. All tables wait behind them: for one second at 2 Mbit/s."""
@@ -55,7 +52,7 @@ CATCH_UP_BYTES = 256 << 10
 LOG_SIZE_BYTES = 8 << 20
 LOG_FILES = 4
 FILE_STORE_BYTES = 8 << 30
-"""Halved: many large shared files fill the store. Doubled: the store may fill the disk."""
+"""Disk space of a member's tables and files."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -23,7 +23,7 @@ from garrison.core.entropy import Entropy
 from garrison.core.errors import EngineAway
 
 MAX_LOG_BYTES, MAX_AGE_S = 512 << 20, 3 * 86400.0
-"""Halved: a node that was down misses entries earlier. Doubled: the members need more disk."""
+"""Size and age beyond which the engine drops the oldest entries."""
 
 
 class LogSpan(NamedTuple):

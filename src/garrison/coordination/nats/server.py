@@ -44,25 +44,21 @@ log = ClusterAdapter("Engine", "Main")
 
 BINARY = "nats-server"
 GRACE_S = 10.0
-"""Time from SIGTERM to SIGKILL; the engine usually ends in less than a second. Halved: a slow disk may lose the
-engine's clean end. Doubled: a stuck engine delays the end of the node."""
+"""Time from SIGTERM to SIGKILL; the engine usually ends in less than a second."""
 
 STEADY_S = 60.0
-"""Running time after which the next restart is fast again. Halved: an engine that fails every minute restarts more
-often. Doubled: one rare failure delays the next restart."""
+"""Running time after which the next restart is fast again."""
 
 RENEW_AFTER_S = 1.0
-"""Time for the answer to the command that requested the restart. Halved: the answer may be lost. Doubled: the new
-rules apply later."""
+"""Time for the answer to the command that requested the restart."""
 
 _LOOK_INTERVAL_S = 0.5
-"""Halved: the log is read twice as often. Doubled: the engine counts as ready later."""
 
 _MAX_LOG_BYTES = 256 << 10
-"""Part of a log that is read at once. Halved: a flood hides more events. Doubled: more work during a flood."""
+"""Part of a log that is read at once."""
 
 FOREIGN_FOR_S = 5.0
-"""Members retry each second. Halved: the report flickers on a busy host. Doubled: it outlasts the correction."""
+"""Members retry each second."""
 
 
 class EngineState(Enum):

@@ -13,18 +13,16 @@ from garrison.core.limits.rate import RateLimit
 from garrison.core.limits.source_queue import P, SourceQueue
 
 MAX_UNFINISHED = 256
-"""Halving it admits fewer agents at a time while the engine is slow; doubling it sends it more questions at once."""
+"""Admissions that wait for the engine at the same time."""
 
 MAX_IN_LINE = 8192
-"""Halving it drops connections of a large fleet that returns at once; doubling it needs more memory and open files."""
+"""Connections that wait for their admission."""
 
 STAY_S = 60.0
-"""A stock agent waits this long for the answer to its hello. Halving it drops agents that still wait; doubling it keeps
-connections that agents have given up."""
+"""A stock agent waits this long for the answer to its hello."""
 
 BURST_S = 0.2
-"""Tokens are kept for this time while no agent connects. Halving it delays small groups of agents; doubling it admits
-larger groups at once."""
+"""Tokens are kept for this time while no agent connects."""
 
 
 class AdmissionQueue(SourceQueue[P]):

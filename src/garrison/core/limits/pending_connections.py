@@ -11,8 +11,7 @@ from __future__ import annotations
 from garrison.core.limits.source_queue import P, SourceQueue
 
 SMALL_BYTES = 2048
-"""Bytes that every peer may hold. The first message of an agent has some 300. Half as many may refuse long names; twice
-as many let attackers take twice the memory beyond the limit."""
+"""Bytes that every peer may hold. The first message of an agent has some 300."""
 
 
 class PendingConnections(SourceQueue[P]):

@@ -9,12 +9,10 @@ from __future__ import annotations
 from collections import OrderedDict
 
 MAX_KEYS = 4096
-"""Keys of a `RateLimit`. Halving it gives a flood from many addresses new bursts earlier; doubling it doubles the
-memory."""
+"""Keys of a `RateLimit`."""
 
 MAX_CLIENTS = 10_000
-"""Keys of a `WindowLimit`. Half of it lets an attack with many addresses push out a block earlier; twice as many double
-the memory."""
+"""Keys of a `WindowLimit`."""
 
 WINDOW_S = 60.0
 """The limits are configured per minute, so the window must be one minute."""

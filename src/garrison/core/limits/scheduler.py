@@ -14,15 +14,12 @@ from collections import OrderedDict
 from typing import Generic, TypeVar
 
 MAX_EVENTS = 512
-"""Some tens of milliseconds with analysis. Halving it costs more time for scheduling; doubling it delays everything
-else."""
+"""Some tens of milliseconds with analysis."""
 
 EVENT_BYTES = 1024
-"""This much text counts as one more event, because large messages take longer. Halving it serves fewer peers in a turn;
-doubling it allows longer turns."""
+"""This much text counts as one more event, because large messages take longer."""
 
 MAX_WAITING = 2048
-"""Halving it makes long turns more frequent when a large fleet sends at once; doubling it needs more memory then."""
 
 P = TypeVar("P")
 

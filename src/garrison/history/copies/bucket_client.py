@@ -25,9 +25,8 @@ from garrison.history.folder_store import SegmentFolder
 from garrison.history.segments import KINDS, Kind, Segment, current, decode_segment, lost, replaced
 
 TIMEOUT = timedelta(minutes=2)
-"""Time for one request. Half may fail on a slow line; twice reports a silent server later."""
+"""Time for one request."""
 MAX_RETRIES = 2
-"""Half reports short faults as problems; twice reports a server that is down later."""
 
 
 @contextmanager

@@ -40,13 +40,12 @@ from garrison.history.segments import (
 log = logging.getLogger(__name__)
 
 COPY_EVERY_S = 60.0
-"""Half lists all segments twice as often; twice leaves a new segment without a copy for longer."""
 PIECE_BYTES, PAGE_NAMES = 512 << 10, 5_000
-"""Contents of one answer. Half needs twice as many calls; twice exceeds the limit of a message."""
+"""Contents of one answer."""
 MAX_PAGES = 100
-"""Half may cut the list of a very large history; twice lets a faulty node take more memory."""
+"""Pages of another node's list of segments."""
 MAX_FILE_BYTES = 2 * MAX_SEGMENT_BYTES
-"""Half may refuse a segment that does not compress; twice lets a faulty node take more memory."""
+"""One copied segment. It leaves room for a segment that does not compress."""
 
 SegmentName = Annotated[str, text_limit(160)]
 

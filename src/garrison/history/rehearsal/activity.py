@@ -14,11 +14,11 @@ from garrison.history.rehearsal.period import ReplayPeriod
 from garrison.history.rehearsal.silence import SLOTS, Activity, Habit, NodeActivity
 
 MAX_SOURCES = 100_000
-"""Log files and senders of one node. Halved: large fleets are checked in part; doubled: the report passes its limit."""
+"""Log files and senders of one node."""
 MAX_AGENT_SOURCES = 1_000
-"""Locations of one agent. Halved: hosts of containers are checked in part; doubled: few agents crowd out all others."""
+"""Locations of one agent."""
 MAX_PROGRAMS = 10_000
-"""Halved: more programs go unchecked where names are generated; doubled: larger reports."""
+"""Program names whose activity a job follows."""
 OTHER_LOCATIONS = "(other locations)"
 
 STATEMENT = f"""

@@ -37,8 +37,7 @@ from garrison.registry.model import Agent
 log = logging.getLogger(__name__)
 
 MAX_SILENCE_S = 30.0
-"""Time without an answer after which a node counts as failed. Halved: an election of the engine spoils a long job;
-doubled: the result waits longer for a dead node."""
+"""Time without an answer after which a node counts as failed."""
 
 
 class ClusterJobs:

@@ -21,7 +21,7 @@ from garrison.history.rehearsal.period import (
 )
 
 MAX_SENDERS = 100
-"""Named senders of one indicator on one node. Halved: more hosts count as OTHER_SENDERS; doubled: larger reports."""
+"""Named senders of one indicator on one node."""
 OTHER_SENDERS = "(others)"
 
 

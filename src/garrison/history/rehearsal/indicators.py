@@ -21,7 +21,7 @@ from garrison.core.log import printable
 from garrison.history.rehearsal.orders import MAX_INDICATORS
 
 PREFILTER_BYTES = 8
-"""The prefilter knows this part of each indicator. Halved: most logs pass it; doubled: long lists start more slowly."""
+"""The prefilter knows this part of each indicator."""
 MAX_DOMAIN_BYTES = 253
 """Fixed by RFC 1035."""
 

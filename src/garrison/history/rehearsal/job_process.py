@@ -39,14 +39,13 @@ from garrison.history.segments import Kind
 from garrison.history.text import from_engine_text
 
 NICENESS = 10
-"""A job gets a tenth of a core that the node needs. Halved: a quarter; doubled: jobs starve on a busy host."""
+"""A job gets a tenth of a core that the node needs."""
 HEAD_START_S = 1.5
-"""CPU time before the priority drops. Halved: on a busy host, an error in a rule shows only after a long wait; doubled:
-each job competes with live events for longer."""
+"""CPU time before the priority drops."""
 BATCH = 500
-"""Events that pass each stage together. Halved: the stages evict each other from the caches; doubled: slower stops."""
+"""Events that pass each stage together."""
 PROGRESS_EVERY_S = 0.25
-"""Halved: the node reads twice as many lines; doubled: the shown progress lags."""
+"""Time between two progress reports to the node."""
 
 _ALERTS = """
 SELECT "agent.id", format('[{}] ({}) {}', "agent.id", coalesce("agent.name", ''), coalesce("log.file.path", '')),

@@ -34,19 +34,19 @@ from garrison.history.rehearsal.rpc import (
 from garrison.history.rehearsal.status import failed
 
 MAX_RUNNING = 2
-"""Halved: a long hunt blocks every rehearsal; doubled: the processes need twice the memory."""
+"""Jobs that run on one node at the same time."""
 MAX_OPEN = 4
-"""Jobs that run or wait, and open uploads. Halved: no job can wait; doubled: their orders hold twice the memory."""
+"""Jobs that run or wait, and open uploads."""
 MAX_KEPT = 12
-"""Halved: results vanish while a team still reads them; doubled: their reports hold twice the memory."""
+"""Jobs whose reports a node keeps."""
 KEEP_S = 86_400.0
-"""Age at which a job is forgotten. Halved: last evening's result is gone; doubled: reports hold memory for longer."""
+"""Age at which a job is forgotten."""
 MAX_RUN_S = 12 * 3_600.0
-"""Halved: a month of a busy node is cut short; doubled: a forgotten job blocks others for a whole day."""
+"""Time after which a node stops a job."""
 STOP_WITHIN_S = 15.0
-"""Time for a stopped process to report. Halved: a busy host loses the partial result; doubled: stops take longer."""
+"""Time for a stopped process to report."""
 UPLOAD_WITHIN_S = 120.0
-"""Halved: large orders fail on slow links; doubled: a killed tool's upload holds memory for longer."""
+"""Time after which a node drops an unfinished upload of a job."""
 
 COMMAND = python_command("garrison.history.rehearsal.job_process")
 

@@ -13,9 +13,9 @@ from garrison.core.rpc import text_limit
 from garrison.history.rehearsal.period import JobValue, Moment, ReplayPeriod
 
 MAX_FILES = 2_000
-"""Changed files of a rehearsal. Halved: a ruleset with one file for each rule is refused; doubled: slower starts."""
+"""Changed files of a rehearsal."""
 MAX_INDICATORS = 100_000
-"""Halved: large public feeds must be split; doubled: the search takes twice the memory and time to start."""
+"""Indicators of one hunt."""
 
 JobKind = Literal["rehearsal", "hunt", "quiet"]
 JobId = Annotated[str, Meta(pattern=r"\A[0-9a-f]{16}\Z")]

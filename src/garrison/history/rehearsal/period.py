@@ -11,13 +11,13 @@ from garrison.core.log import printable
 
 DAY_S = 86_400
 MAX_DAYS = 3_660
-"""Length of a period. Halved: old archives are out of reach; doubled: each chart may have twice the numbers."""
+"""Length of a period."""
 MAX_SAMPLES = 10
-"""Samples of one rule or indicator. Halved: patterns are harder to see; doubled: reports are twice as large."""
+"""Samples of one rule or indicator."""
 MAX_LOG_CHARACTERS = 2_000
-"""Shown part of a log. Halved: Windows events lose their fields; doubled: fewer samples fit into a report."""
+"""Shown part of a log."""
 MAX_SAMPLE_CHARACTERS = 4 << 20
-"""All samples of one node. Halved: changes of hundreds of rules lack samples; doubled: a merge needs more memory."""
+"""All samples of one node."""
 
 Moment = Annotated[float, Meta(ge=0, le=1e11)]
 """Seconds since 1970, within the years that can be printed."""

@@ -34,9 +34,9 @@ from garrison.history.rehearsal.period import DAY_S, MAX_SAMPLE_CHARACTERS, MAX_
 MAX_WARM_UP_S = 6 * 3_600
 """Time before the period whose events fill the windows of composite rules. A note names longer windows."""
 MAX_WATCHED = 100
-"""Edited rules that get samples of missed events. Halved: large files get none for some rules; doubled: more traces."""
+"""Edited rules that get samples of missed events."""
 MAX_REASON_CHARACTERS = 500
-"""One line of reasons. Halved: the file and line at its end are cut off; doubled: long descriptions fill the report."""
+"""One line of reasons."""
 
 
 class RulesetReplay:

@@ -31,15 +31,15 @@ from garrison.history.rehearsal.period import Amount, JobValue, Moment
 from garrison.history.rehearsal.silence import SilenceResult
 
 PIECE_BYTES = 256 << 10
-"""Halved: twice as many calls; doubled: a piece in Base64 does not fit through the control socket."""
+"""One chunk of a job's input or report. In Base64 it must fit through the control socket."""
 MAX_ORDER_BYTES = 32 << 20
-"""Halved: a whole ruleset with large lists is refused; doubled: waiting jobs hold twice the memory."""
+"""The input of one job, which may hold a whole ruleset with its lists."""
 MAX_REPORT_BYTES = 32 << 20
-"""One node's report. Halved: a check of 100,000 log files fails; doubled: kept jobs hold twice the memory."""
+"""One node's report."""
 MAX_NOTES = 20
-"""Notes of one node. Halved: authors see fewer errors at once; doubled: the notes hide the result."""
+"""Notes of one node."""
 MAX_NOTE_CHARACTERS = 1_000
-"""Halved: errors lose their advice; doubled: one note fills a screen."""
+"""One error or remark of a job."""
 UNKNOWN_JOB = 404
 
 JobState = Literal["waiting", "running", "done", "stopped", "failed"]

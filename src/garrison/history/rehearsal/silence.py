@@ -23,11 +23,11 @@ from garrison.history.rehearsal.idle_rules import IdleRules, RulePosition, idle_
 from garrison.history.rehearsal.period import Amount, JobValue, Moment, ReplayPeriod
 
 SLOTS = 720
-"""A slot is an hour in 30 days. Halved: silence is noticed twice as late; doubled: reports are twice as large."""
+"""A slot is an hour in 30 days."""
 MIN_ACTIVE_SLOTS = 6
-"""Active slots that make a habit. Halved: a few chance events count as one; doubled: rare senders have none."""
+"""Active slots that make a habit."""
 SILENCE_FACTOR = 2
-"""Usual pauses that make a silence. Halved: every late event is reported; doubled: silence is noticed twice as late."""
+"""Usual pauses that make a silence."""
 
 Key = TypeVar("Key")
 SourceKind = Literal["agent", "file", "sender"]

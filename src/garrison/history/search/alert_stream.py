@@ -34,13 +34,11 @@ from garrison.history.search.match import level_of
 
 WANTED = "alerts.wanted"
 MAX_LISTENERS = 50
-"""Half refuses more users; twice takes more memory and CPU time for the filters of all listeners."""
+"""Clients that watch alerts live at one node. A further one is refused."""
 TOO_MANY = 6001
 POLL_INTERVAL_S = 1.0
-"""Half checks expired requests twice as often; twice sends alerts a little longer than needed."""
 SILENCE_LIMIT_S = 90.0
-"""A listener without a call for this time is removed. Half may end a stream over a slow connection; twice keeps a lost
-listener longer."""
+"""A listener without a call for this time is removed."""
 
 log = logging.getLogger(__name__)
 

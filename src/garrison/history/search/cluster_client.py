@@ -28,8 +28,7 @@ from garrison.history.search.messages import (
 from garrison.history.segments import time_text
 
 MAX_ROUNDS = 6
-"""Requests for lines that did not fit into the first answers. Half of it cuts pages of long alerts; twice as many delay
-them."""
+"""Requests for lines that did not fit into the first answers."""
 UNKNOWN_NODE = 1730
 
 T = TypeVar("T", bound=SearchResult)

@@ -24,8 +24,7 @@ from garrison.history.text import from_engine_text
 
 NICE = 10
 MAX_FREE_SHARE = 0.25
-"""The share of the free disk space for the parts; the whole file needs as much again. Half refuses smaller exports; twice
-may leave no room for alerts."""
+"""The share of the free disk space for the parts; the whole file needs as much again."""
 _CSV_COLUMNS = ("node", *COPIED, *CHOSEN, "related.hash", "event.original")
 
 

@@ -15,11 +15,11 @@ from garrison.history.text import from_engine_text
 
 _TOKENS = re.compile(rb'"(?:[^"\\]|\\.)*"|[\[\]{}]', re.DOTALL)
 MAX_DEPTH = 100
-"""Levels of nesting. Half returns more members as text; twice may exceed the limits of JSON readers."""
+"""Levels of nesting."""
 MAX_SHOWN_BYTES = 200_000
-"""Longer lines are shortened. Half shortens more alerts; twice leaves room for fewer alerts in a reply."""
+"""Longer lines are shortened."""
 _MAX_SHOWN_TEXT = 2_000
-"""Halved, an oversized alert shows less of its log; doubled, fewer alerts fit in a reply."""
+"""Characters that a result shows of the log of an oversized alert."""
 _ALWAYS_SHOWN = ("timestamp", "rule", "agent", "manager", "id", "cluster", "location")
 
 

@@ -20,26 +20,22 @@ from garrison.core.errors import PeerError
 from garrison.history.search.lines import alert_of, shortened
 
 BATCH_EVERY_S = 0.25
-"""Half sends twice as many messages; twice shows alerts later."""
 MAX_IN_BATCH = 250
-"""Half omits alerts at smaller peaks; twice sends more data between nodes."""
+"""Alerts of one batch. A live view omits the others."""
 MAX_SEVERE = 100
-"""Extra places for alerts of SEVERE_LEVEL and above. Half may omit severe alerts; twice sends more data between nodes."""
+"""Extra places for alerts of SEVERE_LEVEL and above."""
 SEVERE_LEVEL = 12
 MAX_BATCH_BYTES = 256 << 10
-"""Half omits long alerts earlier; twice doubles the traffic of a node, which is now at most a megabyte per second."""
+"""Bytes of one batch, so that a node sends at most a megabyte per second."""
 MAX_WAITING = 2_000
-"""Alerts that wait for one listener. Half omits alerts after a shorter pause of its connection; twice takes more
-memory."""
+"""Alerts that wait for one listener."""
 MAX_WAITING_BYTES = 4 << 20
-"""Size of the alerts that wait for one listener. Half omits alerts earlier; twice takes more memory."""
+"""Size of the alerts that wait for one listener."""
 
 INTEREST_EVERY_S = 5.0
-"""Nodes with listeners repeat their request this often. Half sends more messages; twice lets one lost message matter
-more."""
+"""Nodes with listeners repeat their request this often."""
 INTEREST_TTL_S = 15.0
-"""A request expires after this time. Half may interrupt the stream after two lost messages; twice sends alerts longer to
-a node that is down."""
+"""A request expires after this time."""
 
 
 class ListenRequest(Struct, frozen=True, forbid_unknown_fields=True):

@@ -17,25 +17,23 @@ from garrison.query.checks import record_check
 from garrison.query.syntax import FIELD, Clause, Condition, QueryError, clauses
 
 MAX_HITS = 10_000
-"""Alerts that a list can show by pages. Half ends lists earlier; twice takes more memory for each search."""
+"""Alerts that a list can show by pages."""
 MAX_LINES = 500
-"""Alerts with their lines in one reply. Half needs more requests for a long page; twice takes more memory."""
+"""Alerts with their lines in one reply."""
 MAX_BUCKETS = 200
-"""Time spans of a count. Half makes charts coarser; twice makes replies larger."""
+"""Time spans of a count."""
 MAX_ROWS = 1_000
-"""Rules, and agents, in one reply with counts. Half may miss one that is frequent over all nodes; twice makes replies
-larger."""
+"""Rules, and agents, in one reply with counts."""
 MAX_ANSWER_BYTES = 600_000
-"""Size of the lines in one reply, which is a single message. Half needs more requests; twice exceeds the message
-limit."""
+"""Size of the lines in one reply, which is a single message."""
 MAX_DEPTH = 20
-"""Levels of nested conditions. Half refuses more complex filters; twice lets a hostile filter use more stack."""
+"""Levels of nested conditions."""
 MAX_REQUEST_BYTES = 16 << 20
-"""Half may refuse a user with very many readable agents; twice lets a hostile request take more memory."""
+"""One search request, which lists the agents that its user may read."""
 SEARCH_S = 20.0
-"""Time of a node for one search. Half finds less in a long history; twice holds the caller and the processor longer."""
+"""Time of a node for one search."""
 MAX_FIELDS = 4
-"""Fields of one count. Half answers fewer questions; twice makes far more groups."""
+"""Fields of one count."""
 LENGTH_BYTES = 4
 
 FieldName = Annotated[str, Meta(pattern=rf"^{FIELD}\Z", max_length=256)]

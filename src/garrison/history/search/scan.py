@@ -36,7 +36,7 @@ from garrison.history.segments import current
 from garrison.history.text import address_words, words_of
 
 MAX_FAULTS = 10
-"""Unreadable files that a reply names. Half hides more of them; twice makes the message for the user longer."""
+"""Unreadable files that a reply names."""
 
 
 @contextmanager

@@ -36,15 +36,14 @@ from garrison.history.search.messages import (
 from garrison.history.search.scan import export, search
 
 NICE, PRIORITY_CPU_S = 10, 1.0
-"""Each search runs at normal priority for its first second of CPU time, because a user waits for the page. Then it gives
-way to the node's own work. Half slows down more searches; twice lets a large search delay the node's work for longer."""
+"""Each search runs at normal priority for its first second of CPU time, because a user waits for the page. Then it
+gives way to the node's own work."""
 MAX_SPACE_BYTES = 3 << 30
-"""Address space of the process. `memory_limit` bounds its real use, which is far less. Half may stop DuckDB at its start;
-twice allows more memory after a fault in DuckDB."""
+"""Address space of the process. `memory_limit` bounds its real use, which is far less."""
 INPUT = 0
 """The file descriptor of the socket to the node."""
 IDLE_TIMEOUT_S = 300.0
-"""The process exits after this time without a request. Half starts it again more often; twice keeps its memory longer."""
+"""The process exits after this time without a request."""
 
 
 def _replies(data: bytes, logs: Path) -> Iterator[SearchReply]:

@@ -34,22 +34,19 @@ from garrison.history.search.messages import (
 
 MODULE = "garrison.history.search.search_process"
 MAX_AT_ONCE = 2
-"""Half lets one long search block all others; twice takes more CPU time and memory from the node's own work."""
+"""Searches that run on one node at the same time."""
 MAX_WAITING = 16
-"""Requests in the queue. Half refuses some when many users search at once; twice lets more requests wait until they time
-out."""
+"""Requests in the queue."""
 QUEUE_TIMEOUT_S = 5.0
-"""Half refuses requests that a short search would have made room for; twice lets users wait longer for a refusal."""
+"""Time for which a search waits for its turn before it is refused."""
 START_TIMEOUT_S = 15.0
-"""Extra time for the start of the process and for its last block. Half may end searches on a busy node; twice delays the
-report of a search that hangs."""
+"""Extra time for the start of the process and for its last block."""
 MAX_REPLY_BYTES = 2 << 20
-"""Half may refuse a reply with many counts; twice lets a faulty child take more memory."""
+"""One reply of a search process."""
 MAX_EXPORTS = 3
-"""Exports at once. Half lets one canceled download block the others; twice takes more memory from the node."""
+"""Exports at once."""
 EXPORT_IDLE_S = 60.0
-"""An export ends after this time without a request. Half ends slow downloads; twice lets canceled ones block for
-longer."""
+"""An export ends after this time without a request."""
 BUSY = 6001
 """The error code that asks callers to repeat the request later."""
 

@@ -23,7 +23,7 @@ from garrison.query.sql import DUCKDB, SqlField, Statement, joined, re2_literal,
 MAX_VALUE_LENGTH = 160
 """Characters of a value beside a count. A longer one ends in `…`, and counts with others that begin alike."""
 MAX_GROUPS = 100_000
-"""Different values that one node counts. Half makes counts inexact sooner; twice takes more memory."""
+"""Different values that one node counts."""
 
 _COLUMNS = {
     name: name for name in (*COPIED, *CHOSEN, *RELATED, "related.hash", "event.original", "event.sequence")

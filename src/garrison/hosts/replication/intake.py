@@ -12,13 +12,11 @@ from garrison.core.errors import PeerError
 from garrison.hosts.store.batch import MAX_BATCH_BYTES, MAX_MESSAGE_BYTES, AgentMessage
 
 MAX_WAITING_BYTES = 64 << 20
-"""Halved: a shorter outage of the engine loses changes. Doubled: more memory during an outage."""
+"""Changes that wait for the engine during an outage."""
 MAX_SHARE_BYTES = 6 << 20
-"""An agent's part of the queue. Halved: an ordinary first scan may lose rows in an outage. Doubled: a flood delays the
-answers to other agents twice as long."""
+"""An agent's part of the queue."""
 MAX_HOURLY_BYTES = 192 << 20
-"""Messages of one agent. Halved: the largest first scans need a second hour. Doubled: a hostile agent takes twice as
-much CPU time on every node."""
+"""Messages of one agent."""
 _OVERHEAD_BYTES = 200
 _HOUR = 3600
 

@@ -28,13 +28,12 @@ log = logging.getLogger(__name__)
 APPENDED = "hosts.appended"
 """The subject on which a node announces a new entry."""
 POLL_S = 15.0
-"""Halved: an idle node asks the engine twice as often. Doubled: an entry without announcement waits longer."""
+"""Time between two looks at the log, for entries whose announcement was lost."""
 RETRY_S = 2.0
-"""Halved: a lasting fault costs twice as much. Doubled: the store stays behind for longer after an election."""
 COMPARE_EVERY_S = 300.0
-"""Halved: twice as many calls between all nodes. Doubled: a store that missed entries stays incomplete for longer."""
+"""Time between two comparisons of this store with those of other nodes."""
 MAX_ENTRIES = 16
-"""Entries of one transaction. Halved: a busy store writes the same pages more often. Doubled: answers come later."""
+"""Entries of one transaction."""
 
 
 @row("hosts_position", Via.CALL)

@@ -17,17 +17,15 @@ from garrison.wire.control import encode_assessment_request
 log = logging.getLogger(__name__)
 
 MAX_ANSWER_AGE_S = 3600
-"""Older checks get no answer, because newer ones follow. Halved: more agents wait for their next check after an outage.
-Doubled: agents send the same rows twice."""
+"""Older checks get no answer, because newer ones follow."""
 MAX_WAITING_BYTES = 16 << 20
-"""Answers that were not yet sent. Halved: more agents wait for their next check. Doubled: more memory."""
+"""Answers that were not yet sent."""
 MAX_AT_ONCE = 16
-"""Halved: answers through other processes take longer. Doubled: a restricted node may refuse some."""
+"""Answers to agents that are under way at the same time."""
 DUMP_AFTER_S = 360.0
-"""The analysis requests missing results at once, and agents answer within 300 s. Halved: agents send their results
-twice. Doubled: results that only the store has lost are missing for longer."""
+"""The analysis requests missing results at once, and agents answer within 300 s."""
 MAX_DUMPS = 100_000
-"""Policies with missing results. Halved: more of them wait for their next scan. Doubled: more memory."""
+"""Policies with missing results."""
 STALLED_S = 15.0
 """A synchronization without a message for this time has lost rows or answers, so the node asks for the rest."""
 MAX_RESUMED = 1000

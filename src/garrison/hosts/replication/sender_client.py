@@ -21,11 +21,10 @@ from garrison.hosts.store.batch import HostBatch, encode_host_batch
 log = logging.getLogger(__name__)
 
 GATHER_S = 0.25
-"""Halved: a quiet cluster writes twice as many entries. Doubled: each step of a repair takes twice as long."""
+"""Time for which changes are collected into one entry of the log."""
 RETRY_S = 1.0
-"""Halved: an engine without a majority gets twice as many requests. Doubled: states are late after an election."""
 MAX_QUIET_FAILURES = 15
-"""Failures in a row before the status shows them. Halved: an election shows up. Doubled: a fault shows up later."""
+"""Failures in a row before the status shows them."""
 
 
 class BatchSender:

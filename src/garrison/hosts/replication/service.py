@@ -37,22 +37,18 @@ from garrison.hosts.tables import FIM_TABLES, INVENTORY_TABLES, TABLES, HostTabl
 log = logging.getLogger(__name__)
 
 MAX_LEAD = 200
-"""Entries by which the log may lead this node's store before the sender waits. Halved: a burst loses rows earlier.
-Doubled: answers come later under overload."""
+"""Entries by which the log may lead this node's store before the sender waits."""
 APPLIED_WITHIN_S = 8.0
-"""Halved: orders fail on a busy node. Doubled: a request to the API times out first."""
+"""Time for a change to reach this node's store. It is shorter than the timeout of an API request."""
 FINISH_WITHIN_S = 1.0
-"""Halved: a restart may lose the last changes. Doubled: a node without an engine ends later."""
+"""Time for the last changes to reach the engine when the node stops."""
 STATUS_WITHIN_S = 1.5
-"""Time for the status of a restricted node's new agent. Halved: its first checks may be lost. Doubled: the messages of
-an agent that has moved delay the others for longer."""
+"""Time for the status of a restricted node's new agent."""
 ROUND_S, UPKEEP_EVERY_S = 60.0, 3600.0
-"""Halved: twice the work on an idle node. Doubled: missing results and missed removals wait longer."""
 ELECTION_S, ELECTION_POLL_S = 120.0, 1.0
-"""A node remembers a removal this long, because it may become the master. Halved: after a slow election the rows stay
-until the upkeep. Doubled: the node polls for longer."""
+"""A node remembers a removal this long, because it may become the master."""
 MAX_ORDERED = 100
-"""Agents in one order. Halved: more entries in the log. Doubled: a mass removal delays answers for longer."""
+"""Agents in one order."""
 MAX_RETIRED = 10
 """Removed agents whose rows one order moves into the history. The others follow in the next orders."""
 RESUME_EVERY_S = 5.0

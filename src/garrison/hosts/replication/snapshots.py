@@ -25,7 +25,7 @@ from garrison.hosts.store.upkeep_store import copy_store
 PIECE_BYTES = 512 << 10
 """The longest piece, and each piece for a node of 0.3.0."""
 HELD_S = 2.0
-"""A request waits this long for the snapshot. Halved: more calls. Doubled: the call may time out."""
+"""A request waits this long for the snapshot."""
 IDLE_S = 30.0
 """A snapshot that was read to its end is deleted after this time without a request. An unfinished one stays for
 MAX_ENGINE_AWAY_S, so that its reader can resume."""

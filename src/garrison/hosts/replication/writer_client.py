@@ -11,7 +11,7 @@ from garrison.core.request_process import RequestProcess
 from garrison.hosts.replication.writer_commands import WriterOrder, WriterReply
 
 MAX_ORDER_S = 1800.0
-"""Halved: the copy of a large store may never be installed. Doubled: a process that hangs is replaced later."""
+"""Time for one command, such as installing a large copy. The writer process is replaced afterwards."""
 
 
 class WriterProcess(RequestProcess):

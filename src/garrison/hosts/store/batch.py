@@ -18,8 +18,7 @@ QUEUES = frozenset("589dep")
 MAX_MESSAGE_BYTES = 1 << 16
 """The limit of the agents' protocol."""
 MAX_BATCH_BYTES = 400_000
-"""A batch is closed at this size. Halved: twice as many writes to the engine. Doubled: a batch that does not compress
-is too long for a call."""
+"""A batch is closed at this size."""
 
 AgentMessage = tuple[Count, str, Annotated[bytes, Meta(max_length=MAX_MESSAGE_BYTES)]]
 """Agent, queue and text."""

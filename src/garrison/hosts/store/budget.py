@@ -12,16 +12,13 @@ from garrison.hosts.schema import SECOND
 from garrison.hosts.tables import PORTS, PROCESSES, HostTable
 
 MAX_ROWS = 300_000
-"""Present rows of an agent. Halved: the 200,000 FIM entries that an agent may watch by default do not fit. Doubled:
-an integrity check may delay other agents twice as long."""
+"""Present rows of an agent."""
 ROW_KEY_BYTES = 256
 """A row with a longer key counts as several rows, because a repair holds all keys in memory."""
 MAX_DAILY_BYTES = 128 << 20
-"""Messages that change rows, in a day. Halved: a first scan of 200,000 entries takes two days. Doubled: a hostile
-agent fills twice as much disk."""
+"""Messages that change rows, in a day."""
 MAX_HOURLY_WORK = 3_000_000
-"""Rows that integrity checks read in an hour. Halved: a large, busy table is repaired later. Doubled: a hostile agent
-takes twice as much CPU time."""
+"""Rows that integrity checks read in an hour."""
 
 
 class AgentBudget(Struct):

@@ -18,10 +18,9 @@ from garrison.hosts.store.reports import RangeCheck
 from garrison.wire.control import PREFIX
 
 MAX_UNANSWERED = 2
-"""Times that a range is requested in vain before it is searched. Halved: one lost answer triples the messages of a
-first scan. Doubled: some rows arrive two checks later."""
+"""Times that a range is requested in vain before it is searched."""
 MAX_RANGES = 64
-"""Remembered requests of one table. Halved: a range that the agent skips is noticed later. Doubled: more memory."""
+"""Remembered requests of one table."""
 
 
 class OrderedChecksums:

@@ -36,7 +36,7 @@ from garrison.hosts.tables import HostTable
 MAX_ADDRESSES = 2048
 """Addresses of one interface in a message of 4.1. A message with more is refused, and the status names the agent."""
 MAX_POLICY_ID = 256
-"""Halved: policies with long ids are refused. Doubled: pending requests take more memory."""
+"""Characters of a policy's id."""
 
 COMPONENTS = {f"syscollector_{table.name}": table for table in tables.INVENTORY_TABLES} | {
     "fim_file": tables.FILES,

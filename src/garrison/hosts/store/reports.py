@@ -21,9 +21,9 @@ from garrison.core.errors import PeerError
 from garrison.hosts.tables import Cell, HostTable
 
 MAX_KEY_BYTES = 8192
-"""Halved: the longest paths of Linux are refused. Doubled: a hostile agent's keys take more memory."""
+"""The key of one row. The longest path of Linux fits."""
 MAX_SHORT_TEXT = 64
-"""Characters of a checksum or a gauge, which no budget counts. Halved: a SHA-1 is refused. Doubled: larger rows."""
+"""Characters of a checksum or a gauge, which no budget counts."""
 _MAX_NUMBER = (1 << 63) - 1
 """The largest integer of SQLite."""
 

@@ -17,10 +17,9 @@ from garrison.hosts.store.reports import RowReport
 from garrison.hosts.tables import FIM_TABLES, TABLES, HostTable
 
 MAX_CACHED_BYTES = 32 << 20
-"""Cached ids of keys and contents. Halved: a mixed fleet needs more queries. Doubled: more memory."""
+"""Cached ids of keys and contents."""
 MAX_ORDERED_ROWS = 400_000
-"""Rows of tables under repair that stay in memory. Halved: each step of a search may read its table again. Doubled:
-80 MB more memory."""
+"""Rows of tables under repair that stay in memory."""
 _ENTRY_BYTES = 200
 
 _pack = msgspec.msgpack.Encoder().encode

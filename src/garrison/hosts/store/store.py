@@ -35,13 +35,11 @@ from garrison.hosts.tables import (
 )
 
 MAX_REPAIRS = 50_000
-"""Tables that differ from their agents'. Halved: skipped ranges are noticed later. Doubled: more memory."""
+"""Tables that differ from their agents'."""
 MAX_ROUNDS = 24
-"""Failed global checks in a row until the operator is told. Halved: busy hosts are reported. Doubled: a broken
-inventory is reported after two days."""
+"""Failed global checks in a row until the operator is told."""
 MAX_AHEAD_S = 300
-"""A sender's clock before the engine's. Halved: rows may seem older than their events. Doubled: a wrong clock shifts the
-times of all changes by more."""
+"""A sender's clock before the engine's."""
 _ROWS_IN_MEMORY = 10
 """Hashing this many rows in memory costs as much as reading one."""
 

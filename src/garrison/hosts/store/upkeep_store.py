@@ -12,9 +12,9 @@ from garrison.hosts.schema import REPAIRING, SCHEMA_VERSION, SYNCS_SCRIPT, schem
 from garrison.hosts.tables import FIM_TABLES, TABLES
 
 CACHE_KIB = 64 << 10
-"""Halved: first scans of many agents read more pages again. Doubled: more memory."""
+"""SQLite's page cache."""
 CHECKPOINT_PAGES = 16_000
-"""Halved: busy pages are copied twice as often. Doubled: the write-ahead log takes 130 MB."""
+"""Pages of SQLite's write-ahead log before a checkpoint: about 65 MB."""
 
 PRUNE_STEPS = (*TABLES, "row_keys")
 """Each step is a batch of its own, so that agents get their answers in between."""

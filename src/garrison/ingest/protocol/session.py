@@ -49,17 +49,14 @@ from garrison.wire.counters import Counters, CounterVerdict
 from garrison.wire.keepalive import Keepalive
 
 MAX_UNKNOWN_BYTES: Final = 32 * 1024
-"""Data that waits for a peer whose agent is not known. A hello has 300 bytes. Half of it may refuse agents that send more
-before the answer; twice doubles the memory that a peer without a key can take."""
+"""Data that waits for a peer whose agent is not known. A hello has 300 bytes."""
 
 MAX_WAITING_BYTES: Final = 512 * 1024
-"""Data of an agent that waits while other nodes are asked. Half of it ends connections of busy agents; twice needs more
-memory while the engine is slow."""
+"""Data of an agent that waits while other nodes are asked."""
 
 MAX_STEP_MESSAGES: Final = 128
 MAX_STEP_BYTES: Final = 256 * 1024
-"""One call processes at most this much, which takes some milliseconds with analysis. Half of it costs more time for
-scheduling; twice delays the other peers."""
+"""One call processes at most this much, which takes some milliseconds with analysis."""
 
 ELSEWHERE: Final = "another node or process of this cluster"
 

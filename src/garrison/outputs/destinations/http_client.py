@@ -16,10 +16,10 @@ from garrison.outputs.connection_client import failure_text
 from garrison.outputs.destination import DestinationAway
 
 MAX_ANSWER_BYTES = 4 << 20
-"""The rest of an answer is not read. Half may cut the errors of a whole batch; twice takes more memory."""
+"""The rest of an answer is not read."""
 
 MAX_RETRY_AFTER_S = 300
-"""Half returns earlier than some receivers ask; twice lets a wrong header stop an output for longer."""
+"""The longest `Retry-After` that an output obeys."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,10 +17,10 @@ from garrison.core.process import exit_text
 from garrison.outputs.destination import DestinationAway
 
 MAX_OUTPUT_BYTES = 16 << 20
-"""A program that prints more is killed. Half may hit one that prints for debugging; twice costs the node more time."""
+"""A program that prints more is killed."""
 
 KEPT_OUTPUT_BYTES = 8192
-"""The end of the output that is searched for its last line. Half drops more long lines; twice adds nothing."""
+"""The end of the output that is searched for its last line."""
 
 
 @dataclass(frozen=True, slots=True)

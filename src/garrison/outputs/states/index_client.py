@@ -17,10 +17,10 @@ from garrison.outputs.destinations.indexer import bulk
 from garrison.outputs.states.indexes import StateDocument, StateIndex
 
 PAGE_DOCUMENTS = 1000
-"""Documents in one request or answer. Half needs twice the requests; twice makes those with long texts large."""
+"""Documents in one request or answer."""
 
 MAX_PAGES = 1000
-"""Half may not list a host with very many rows; twice lets a broken indexer take more memory."""
+"""Pages in which the indexer lists the rows of one host."""
 
 IndexerCall = Callable[[str, str, bytes, int], Awaitable[bytes | None]]
 """See `IndexerDestination.call`."""

@@ -32,11 +32,9 @@ from garrison.outputs.states.ports import StateSources
 log = logging.getLogger(__name__)
 
 ROUND_EVERY_S = 10.0
-"""Half refreshes busy indexes twice as often; twice shows changes later."""
 
 CHECK_EVERY_S = 300.0
-"""Interval of looking for deleted indexes and of saving the revisions. Half asks an idle indexer more often; twice
-leaves a deleted index empty for longer."""
+"""Interval of looking for deleted indexes and of saving the revisions."""
 
 _INDEXES = (*INVENTORY_INDEXES, VULNERABILITY_INDEX)
 

@@ -34,8 +34,7 @@ from garrison.registry.model import Agent
 from garrison.wire.counters import Counters
 
 PART_BYTES = 256 << 10
-"""Part of a bundle in one answer. Halving it needs twice as many questions; doubling it delays other messages
-longer."""
+"""Part of a bundle in one answer."""
 
 
 class AcceptorAnswers:

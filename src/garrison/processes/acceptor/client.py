@@ -34,10 +34,9 @@ from garrison.registry.model import Agent
 MODULE = "garrison.processes.acceptor.process"
 
 MAX_NAMED = 20
-"""Agents in the log line about a lost acceptor. Halving it hides some; doubling it makes the line hard to read."""
+"""Agents in the log line about a lost acceptor."""
 
 CHECK_BUNDLES_EVERY_S = 1.0
-"""Halving it compares the bundles twice as often; doubling it delays changes of groups."""
 
 log = ProgramAdapter(__name__, "wazuh-remoted")
 

@@ -15,12 +15,10 @@ from garrison.processes.messages import AcceptorFigures, EventsWritten, Question
 from garrison.processes.supervisor import Child
 
 ANSWER_WITHIN_S = 1.5
-"""Time for an acceptor's answer. Halving it moves agents away from a busy acceptor; doubling it delays agents while one
-hangs."""
+"""Time for an acceptor's answer."""
 
 REST_WITHIN_S = 5.0
-"""Time to take the last events of acceptors at the end. Halving it may lose some on a slow disk; doubling it delays a
-restart."""
+"""Time to take the last events of acceptors at the end."""
 
 NO_FIGURES = AcceptorFigures(0, 0, 0, 0, 0, 0)
 

@@ -10,8 +10,7 @@ from collections import OrderedDict
 from garrison.registry.model import Agent
 
 MAX_LOOKED_UP = 4096
-"""Agents that were looked up and are not connected. Halving it looks up more of them twice; doubling it needs more
-memory."""
+"""Agents that were looked up and are not connected."""
 
 DEFAULT_GROUPS = ("default",)
 

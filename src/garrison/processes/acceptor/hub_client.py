@@ -41,12 +41,10 @@ from garrison.wire.counters import Counters
 from garrison.wire.keepalive import Keepalive
 
 REPORT_WITHIN_S = 0.05
-"""Reports are collected for this time. Halving it sends more messages; doubling it shows changes of the status
-later."""
+"""Reports are collected for this time."""
 
 MAX_KEPT_BUNDLE_BYTES = 64 << 20
-"""Bundles in memory. Halving it reads some again when many groups change; doubling it needs more memory in each
-acceptor."""
+"""Bundles in memory."""
 HUB_AWAY = "the node is restarting"
 
 MAX_HUB_SILENCE_S = 7

@@ -44,11 +44,9 @@ from garrison.processes.messages import (
 )
 
 FIGURES_EVERY_S = 0.5
-"""Halving it sends twice as many messages; doubling it shows older figures in the status."""
 
 FLUSH_WITHIN_S = 8.0
-"""Time to send the remaining events to the hub at the end. Halving it may lose some on a slow disk; doubling it delays
-a restart."""
+"""Time to send the remaining events to the hub at the end."""
 
 log = logging.getLogger(__name__)
 

@@ -36,8 +36,7 @@ from garrison.registry.statuses.store import AgentStatusTable
 MODULE = "garrison.processes.analyzer.process"
 
 MAX_SENT_AT_ONCE = 500
-"""Agents whose facts a new analyzer gets before the hub waits for it. Halving it starts slower; doubling it delays
-other work."""
+"""Agents whose facts a new analyzer gets before the hub waits for it."""
 
 log = logging.getLogger(__name__)
 

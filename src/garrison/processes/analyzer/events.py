@@ -25,8 +25,7 @@ from garrison.registry.model import Agent
 from garrison.wire.event_line import internal_location
 
 MAX_UNWRITTEN_BYTES = 64 << 20
-"""Events that are kept for the next analyzer. Halving it may lose some when an analyzer is killed while its disk hangs;
-doubling it needs twice the memory then."""
+"""Events that are kept for the next analyzer."""
 
 NO_FIGURES = AnalyzerFigures(0, 0, 0, AlertCounts(), 0, 0, 0, 0, {}, True, True, True, "", "", ())
 

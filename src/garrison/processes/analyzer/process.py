@@ -42,11 +42,9 @@ from garrison.processes.messages import (
 )
 
 FIGURES_EVERY_S = 0.25
-"""Halving it sends twice as many messages; doubling it shows older figures in the status."""
 
 FINISH_WITHIN_S = 8.0
-"""Time to analyze the remaining events at the end. Halving it may lose some on a slow disk; doubling it delays a
-restart."""
+"""Time to analyze the remaining events at the end."""
 
 log = logging.getLogger(__name__)
 

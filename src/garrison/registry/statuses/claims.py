@@ -16,8 +16,7 @@ from garrison.core.errors import Refused
 from garrison.registry.statuses.model import AgentStatus, disconnected, is_same_session
 
 MAX_EPOCH_STEP = 10_000
-"""Connections of an agent that its node could not report. Halved: honest nodes are refused after a long outage.
-Doubled: a stolen node can raise an epoch further."""
+"""Connections of an agent that its node could not report."""
 
 MAX_HONEST_EPOCH = 1 << 32
 """The highest epoch that connections can reach. A higher epoch was invented."""

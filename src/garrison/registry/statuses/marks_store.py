@@ -25,8 +25,7 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 MAX_MARKED_AT_ONCE = 32
-"""Concurrent writes. Halved: after the loss of a node its agents are marked later. Doubled: a node that loses the lease
-has more writes under way."""
+"""Concurrent writes."""
 
 
 class StatusMarks:

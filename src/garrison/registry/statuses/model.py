@@ -34,7 +34,7 @@ NO_KEEPALIVE = 4
 RESET_BY_MANAGER = 5
 
 _MAX_TEXT = 70_000
-"""Halved, a status with a full keepalive is refused; doubled, a hostile node can take more memory."""
+"""Characters of one text of a status. A full keepalive fits."""
 _MAX_EPOCH = 1 << 53
 """Larger whole numbers are not exact in every JSON reader."""
 _MAX_AGE_S = 1e9

@@ -32,26 +32,22 @@ log = logging.getLogger(__name__)
 SEEN_SUBJECT = "status.seen"
 
 SEEN_EVERY_S = 1.0
-"""Halved: twice as many batches. Doubled: other nodes know the time of the last keepalive later."""
+"""Time between two batches that tell other nodes of keepalives."""
 
 WRITE_EVERY_S = 0.05
-"""Pause in which reports gather for one write. Halved: more, smaller writes. Doubled: other nodes hear of an agent's new
-connection later."""
+"""Pause in which reports gather for one write."""
 
 LOST_AFTER_S = 2.0
-"""Time for an agent to come back before its connection counts as lost. Halved: each move of an agent costs two more
-writes. Doubled: the master hears of a lost connection later."""
+"""Time for an agent to come back before its connection counts as lost."""
 
 MAX_SEEN_IN_BATCH = 5000
-"""Agents in one batch. Halved: twice as many messages. Doubled: with long ids a batch may exceed the largest message."""
+"""Agents in one batch."""
 
 MAX_TRIES = 5
-"""Tries to write a report that others write over. Halved: the report more often waits for the next pass. Doubled: one
-busy agent delays the others."""
+"""Tries to write a report that others write over."""
 
 MAX_WRITTEN_AT_ONCE = 64
-"""Concurrent writes: the engine takes them together for a tenth of what they cost one by one. Halved: a mass reconnection
-is written more slowly. Doubled: more work is repeated when the engine goes away."""
+"""Concurrent writes: the engine takes them together for a tenth of what they cost one by one."""
 
 
 class StatusSync:

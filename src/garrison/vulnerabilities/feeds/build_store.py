@@ -44,8 +44,7 @@ from garrison.vulnerabilities.feeds.sources import read_file
 from garrison.wire.package_versions import UnorderedVersion, version_key
 
 MAX_STATEMENTS = 100_000
-"""For one package of one release. Halved, a kernel with many update channels may not be judged. Doubled, its block
-is too large."""
+"""For one package of one release."""
 
 MAX_EXAMPLES = 8
 """Examples in a warning about unused entries. The warning counts all."""

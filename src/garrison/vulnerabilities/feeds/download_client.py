@@ -14,9 +14,9 @@ import httpx
 from garrison.vulnerabilities.feeds.model import FeedError
 
 SILENCE_S = 120.0
-"""Halved, a busy server fails. Doubled, a stalled download ends later."""
+"""Time without data after which a download fails."""
 MAX_DOWNLOAD_BYTES = 4 << 30
-"""Halved, the largest archives may not fit in future. Doubled, a broken server fills more of the disk."""
+"""One downloaded file."""
 
 _OSV = "https://storage.googleapis.com/osv-vulnerabilities"
 _UBUNTU = "https://security-metadata.canonical.com"

@@ -35,11 +35,10 @@ FEED_FORMAT = 1
 """A change of the sort keys in `wire.package_versions` needs a new number too, because the file holds them."""
 
 MAX_BLOCK_BYTES = 16 * 1024 * 1024
-"""The unpacked size of a block. Halved, a kernel's statements may not fit. Doubled, one block can take 200 MB."""
+"""The unpacked size of a block."""
 
 MAX_CACHED_BYTES = 12 * 1024 * 1024
-"""Unpacked blocks in memory; as objects they take about five times as much. Halved, mixed fleets unpack blocks
-repeatedly. Doubled, the feed can take more than 150 MB."""
+"""Unpacked blocks in memory; as objects they take about five times as much."""
 
 _NAME = b"GARRISON-FEED-"
 _MAGIC = _NAME + b"%d\n" % FEED_FORMAT

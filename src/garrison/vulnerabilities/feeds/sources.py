@@ -26,7 +26,7 @@ from garrison.vulnerabilities.feeds import csaf, microsoft, openvex, osv, scores
 from garrison.vulnerabilities.feeds.model import FeedError, SourceRecord, UnusedEntry
 
 MAX_DOCUMENT_BYTES = 512 * 1024 * 1024
-"""Halved, the largest kernel documents may not fit in future. Doubled, a broken source takes gigabytes of memory."""
+"""One unpacked document of a source. Those about the kernel are the largest."""
 
 _OPENERS: dict[str, Callable[[IO[bytes]], Any]] = {"xz": lzma.open, "gz": gzip.open, "bz2": bz2.open}
 _DAMAGE = (OSError, EOFError, lzma.LZMAError, zlib.error, zipfile.BadZipFile, tarfile.TarError)

@@ -18,8 +18,7 @@ from garrison.vulnerabilities.findings.judged import HostScan, JudgedHost, Judge
 from garrison.vulnerabilities.findings.messages import AlertCursor, FindingEvents
 
 MAX_BATCH = 1000
-"""Hosts or events of one step. Halved, the cursor is written twice as often. Doubled, questions wait longer, and a
-master that dies repeats more alerts."""
+"""Hosts or events of one step."""
 MAX_HOST_ALERTS = 500
 """New or worse, and solved, findings of one host and change, the worst first. The last alert counts the others in
 `omitted`, and the node logs and counts them."""

@@ -25,8 +25,7 @@ from garrison.vulnerabilities.reports import CitedRecord, CveExplanation, Explai
 from garrison.vulnerabilities.verdicts.matcher import PackageCase
 
 MAX_GAP_S = 600
-"""An update deletes one row and inserts another. Halved, a slow scan makes an old finding look new. Doubled, a package
-that was removed and installed again more often counts as never removed."""
+"""An update deletes one row and inserts another."""
 MAX_FORMER_VERSIONS = 100
 """Versions of a package that `since` follows back. `since_first_scan` then says that the finding may be older."""
 

@@ -27,11 +27,9 @@ from garrison.vulnerabilities.verdicts.subject import (
 )
 
 MAX_REMEMBERED = 400_000
-"""Distinct packages and flaws that stay in memory. Halved, a very mixed fleet is judged repeatedly. Doubled, invented
-packages take twice the memory."""
+"""Distinct packages and flaws that stay in memory."""
 MAX_HOST_FINDINGS = 50_000
-"""Further packages of a host are not judged. Halved, a neglected desktop may reach it. Doubled, an agent that invents
-packages takes twice the memory."""
+"""Further packages of a host are not judged."""
 
 _RATINGS: tuple[ShownSeverity, ...] = ("Low", "Medium", "High", "Critical")
 _RANKS = ("Low", "Untriaged", "Medium", "High", "Critical")

@@ -38,7 +38,7 @@ from garrison.vulnerabilities.findings.views import FleetViews
 from garrison.vulnerabilities.folder_store import VulnerabilityFolder
 
 TREND_WITHIN_S = 3.0
-"""Halved, the trend of a large fleet needs more requests until it is whole. Doubled, other questions wait longer."""
+"""Time that one request spends on the trend. The next request continues it."""
 
 _VIEWS = {
     TABLE[rpc.ListCves].name: FleetViews.cves,

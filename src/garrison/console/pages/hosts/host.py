@@ -23,8 +23,7 @@ DEEPEST = 100_000
 """The API returns no later rows of a list."""
 RESULTS = ("failed", "passed", "not applicable")
 AFTER_ALERT_S = 2
-"""The change that raised an alert is stored a moment after it. Halved, a busy node shows the state before that change;
-doubled, more later changes appear."""
+"""The change that raised an alert is stored a moment after it."""
 
 
 def routes() -> list[PageRoute]:

@@ -12,7 +12,7 @@ from garrison.console.visit import Visit, path_part
 
 JOBS = "/x/v1/jobs"
 ROWS = 200
-"""Rows of each table. Halved: more results need the command line; doubled: a page with samples has megabytes."""
+"""Rows of each table."""
 
 
 def routes() -> list[PageRoute]:

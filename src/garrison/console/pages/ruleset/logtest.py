@@ -12,7 +12,7 @@ from garrison.console.texts.logtest_results import LogTestResult, failed_trial, 
 from garrison.console.visit import FormFields, Visit
 
 MAX_LOGS = 100
-"""Lines of one test. Halved, rules with a high frequency cannot be tried; doubled, the answer takes twice as long."""
+"""Lines of one test."""
 FORMATS = ("syslog", "json", "eventchannel", "audit", "command", "full_command", "multi-line")
 USUAL_LOCATION = "stdin"
 

@@ -26,11 +26,10 @@ ROWS = 100
 LEVELS = (1, 3, 5, 7, 10, 12)
 MAX_LEVEL = 16
 MAX_ABOVE = 12
-"""Parent levels that are shown. Halved, deep rules lose their root; doubled, a circle costs more requests."""
+"""Parent levels that are shown."""
 MAX_RULES = 20_000
 MAX_CHILDREN = 200
-"""Rules that are searched for children, and children that are shown. Halved, large rulesets miss some; doubled, the
-page is slower."""
+"""Rules that are searched for children, and children that are shown."""
 FIRED, BARS = "24h", 96
 
 

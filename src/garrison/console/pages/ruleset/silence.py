@@ -21,7 +21,7 @@ API_PATH = f"/rules/files/{FILE}"
 SCOPE = ("host", "address", "user", "location")
 FIELDS = ("rule", *SCOPE, "since", "reason")
 MAX_REASON = 200
-"""Characters. Halved, a sentence with a ticket's address is cut; doubled, Chinese text exceeds a description's size."""
+"""Characters. In Chinese they must still fit into a rule's description."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

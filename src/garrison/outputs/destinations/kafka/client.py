@@ -20,7 +20,7 @@ from garrison.outputs.destinations.tls import load_client_tls
 _TOO_LARGE = "the alert is larger than the producer or the topic allows"
 
 MAX_FRAME_BYTES = 16 << 20
-"""Half may refuse the metadata of a very large cluster; twice lets a wrong server take more memory."""
+"""One answer of a broker, such as the metadata of a large cluster."""
 
 
 class _BoundedProtocol(conn.AIOKafkaProtocol):  # type: ignore[misc]

@@ -26,7 +26,7 @@ from garrison.outputs.destinations.program_client import run_program
 from garrison.outputs.destinations.tls import load_client_tls
 
 GROUP_S = 10.0
-"""The first alert of a mail waits this long for others, as in 4.x. Half sends more mails; twice tells people later."""
+"""The first alert of a mail waits this long for others, as in 4.x."""
 
 _HOUR_S = 3600
 """The period of `<email_maxperhour>`."""

@@ -30,7 +30,7 @@ from garrison.outputs.destinations.mail.client import send_mail
 from garrison.outputs.destinations.mail.texts import DailyCounts
 
 AFTER_MIDNIGHT_S = 60
-"""Half may miss alerts that a slow disk still holds back; twice sends the report later."""
+"""Delay of the daily report, so that the last alerts of the day are on disk."""
 
 
 class ReportDestination(Destination):

@@ -19,13 +19,13 @@ from garrison.core.log import printable
 from garrison.outputs.alert import OutgoingAlert
 
 MAX_SUBJECT_CHARS = 127
-"""The limit of 4.x, also for the body of an SMS. Half cuts most descriptions; twice is not shown by mail programs."""
+"""The limit of 4.x, also for the body of an SMS."""
 
 MAX_ROWS = 100
-"""Rows of one list in a report. Half hides more rare values; twice makes the mail hard to read."""
+"""Rows of one list in a report."""
 
 MAX_VALUES = 50_000
-"""Values of one list that are counted apart. Half puts more under "others"; twice takes more memory."""
+"""Values of one list that are counted apart."""
 
 _FIELDS = (("Src IP", "data.srcip"), ("Dst IP", "data.dstip"), ("User", "data.dstuser"))
 

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from apprise import Apprise
 
 MAX_MEMORY_BYTES = 400 << 20
-"""Half leaves little room beside all plugins of Apprise; twice lets an endless answer take more from the host."""
+"""Memory of the process, so that an endless answer cannot take that of the host."""
 
 
 @cache

@@ -20,7 +20,7 @@ from garrison.outputs.destination import BatchReceipt, Destination, DestinationA
 from garrison.outputs.destinations.message import apprise_process
 
 MAX_LOG_CHARS = 400
-"""Half cuts ordinary log lines; twice exceeds the message size of more services."""
+"""Characters of a log line in a message, within the limits of common services."""
 
 _PAUSES_S = {"dingtalk": 3.1, "wecombot": 3.1}
 """These bots take 20 messages a minute, and Apprise does not read their refusals."""

@@ -21,7 +21,7 @@ _HEADER_BYTES = len(b"NATS/1.0\r\nNats-Msg-Id: \r\n\r\n")
 _TOO_LARGE_FOR_STREAM = 10054
 
 MAX_UNPARSED_BYTES = 1 << 20
-"""Half may cut the greeting of a very large cluster; twice lets a wrong server take more memory."""
+"""Bytes of an unfinished line from the server."""
 
 
 class _BoundedParser(Parser):

@@ -23,10 +23,10 @@ from garrison.outputs.destinations.syslog.formats import syslog_message
 from garrison.outputs.destinations.tls import load_client_tls
 
 ACCEPT_S = 0.2
-"""Time for a server to close a new connection that it does not want. Half misses distant ones; twice delays the start."""
+"""Time for a server to close a new connection that it does not want."""
 
 CHECK_S = 0.01
-"""Pause before the socket is checked. Half sends datagrams faster than small servers read; twice halves the rate."""
+"""Pause before the socket is checked."""
 
 
 def _host_of(config: SyslogOutputConfig, context: OutputContext) -> str:

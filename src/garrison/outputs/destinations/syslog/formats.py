@@ -17,7 +17,7 @@ from garrison.alerts.rotation import MONTHS
 from garrison.outputs.alert import OutgoingAlert
 
 MAX_TEXT_BYTES = 61_440
-"""Longer messages are cut, as in 4.x; JSON is never cut. Half cuts more logs; twice does not fit into a datagram."""
+"""Longer messages are cut, as in 4.x; JSON is never cut."""
 
 _PRIORITY = 132  # local0.warning
 _CEF_DEVICE = "Wazuh Inc.|Wazuh|v4.14.7"  # receivers choose their parser by these names
