@@ -17,10 +17,10 @@ from pathlib import Path
 import uvloop
 
 from garrison.config.home import Home
-from garrison.config.model import JournalMode
+from garrison.config.model import WalMode
 from garrison.core.clock import SystemClock
 from garrison.ingest.intake import GATHER_FOR_S
-from garrison.ingest.wal import EventJournal, journal_folder
+from garrison.ingest.wal import WriteAheadLog, journal_folder
 from garrison.registry.model import Agent
 from garrison.wire.agent_message import CipherMethod, derive, open_envelope, seal
 from garrison.wire.counters import START
@@ -40,10 +40,10 @@ async def cost_us(one_round: Callable[[], object]) -> float:
     return (time.process_time() - began) / ROUNDS / ROUND_EVENTS * 1e6
 
 
-async def journal_us(home: Home, mode: JournalMode, read_events: int) -> float:
+async def journal_us(home: Home, mode: WalMode, read_events: int) -> float:
     """Return the cost when each read has this number of events."""
     journal, read, positions = (
-        EventJournal(home, mode, "bench", SystemClock()),
+        WriteAheadLog(home, mode, "bench", SystemClock()),
         [ENVELOPE] * read_events,
         [0, 0],
     )
@@ -67,7 +67,7 @@ async def main(home: Home) -> None:
     idle = await cost_us(lambda: None)
     decryption = await cost_us(lambda: [open_envelope(ENVELOPE, KEY) for _ in range(ROUND_EVENTS)]) - idle
     print(f"decryption of {len(ENVELOPE)} bytes: {decryption:.1f} µs")
-    for mode in (JournalMode.MEMORY, JournalMode.DISK, JournalMode.SYNCED):
+    for mode in (WalMode.MEMORY, WalMode.DISK, WalMode.SYNCED):
         for read_events in (1, 10):
             cost = await journal_us(home, mode, read_events) - idle
             print(

@@ -105,7 +105,7 @@ def measure_fleet(lab: FindingLab, hosts: int) -> None:
     lab.put(1, PACKAGES, day(2), **deb("sudo", "1.9.13p3-1"))
     print(timed("new package: alerts", partial(count_events, lab)), "events")
     print(timed("all findings of one host", partial(lab.ask, rpc.ListFindings, agents=[1])).total)
-    for kind in rpc.FindingQuestion.__subclasses__():
+    for kind in rpc.FindingQuery.__subclasses__():
         if kind is not rpc.ExplainCve:
             timed(kind.__name__, partial(lab.ask, kind, limit=50))
     print("peak memory:", *re.findall(r"VmHWM:\s*(.*)", Path("/proc/self/status").read_text()))

@@ -87,7 +87,7 @@ REVIEWED = {
     "cluster/settings/commands.py": "_check*2",
     "cluster/network/placement.py": "_read_bundle",
     "outputs/destinations/kafka/client.py": "__getattr__",
-    "registry/statuses/model.py": "encode_status kept_alive",
+    "registry/statuses/model.py": "encode_status status_after_keepalive",
 }
 """Module -> functions that reach members by computed names, and how often. All those names come from tables in the code.
 Before you change this table, make sure that no peer can choose the new name."""

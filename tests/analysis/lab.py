@@ -16,7 +16,7 @@ from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.memory_table import DEFAULT_BYTES
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile, Thresholds
-from garrison.core.errors import Fault, RuleError
+from garrison.core.errors import Diagnostic, RuleError
 
 SHIPPED = Thresholds()
 
@@ -102,7 +102,7 @@ class Lab:
         return [self.id(text, **event) for text in texts]
 
 
-def faults(rules: str, **texts: Any) -> list[Fault]:
+def faults(rules: str, **texts: Any) -> list[Diagnostic]:
     """Return the faults of `rules`, including warnings."""
     try:
         return list(compile_program(source(rules, **texts), filters=False).warnings)

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from garrison.analysis.compile import compile_usable
 from garrison.analysis.source import SourceFile
-from garrison.core.errors import Fault
+from garrison.core.errors import Diagnostic
 from tests.analysis.lab import child, source
 
 BROKEN = SourceFile(path="broken.xml", text=b'<group name="g,"><rule id="9"></group>')
@@ -43,6 +43,6 @@ def test_rules_of_a_missing_decoder_go_too() -> None:
 
 def test_an_end_comes_even_where_nothing_is_left() -> None:
     assert compile_usable(replace(source(""), rules=(BROKEN,))).program.rules == []
-    fault = Fault(path="<ruleset>", line=0, found="x", expected="y")
+    fault = Diagnostic(path="<ruleset>", line=0, found="x", expected="y")
     found = compile_usable(replace(source(""), faults=(fault,)))
     assert (ids(found), found.left_out) == ({1, 100, 200}, ("<ruleset>",))

@@ -12,14 +12,16 @@ from garrison.analysis.parsed_files import ParsedFiles
 from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile
-from garrison.core.errors import Fault, RuleError
+from garrison.core.errors import Diagnostic, RuleError
 from garrison.ruleset import FOLDER
 from tests.analysis.lab import BASE, rule, source
 
 LINE = b"Dec 10 06:55:46 rtr sshd[24200]: Failed password for root from 203.0.113.9 port 4001 ssh2"
 
 
-def outcome(made: Source, parsed: ParsedFiles | None) -> tuple[int | None, dict[str, bytes], list[Fault]]:
+def outcome(
+    made: Source, parsed: ParsedFiles | None
+) -> tuple[int | None, dict[str, bytes], list[Diagnostic]]:
     """Return the result for one line, and the warnings."""
     program = compile_program(made, parsed=parsed)
     verdict = Analyzer(program, host_name=b"gate").analyze(

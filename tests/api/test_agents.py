@@ -13,7 +13,7 @@ import pytest
 
 from garrison.api.agents.items import item, manager_row
 from garrison.api.route_table import all_routes
-from garrison.core.errors import NodeAway, Refused
+from garrison.core.errors import NodeUnavailable, Refused
 from tests.api.lab import AT, furnish
 from tests.support.api.node import ApiNode, api_node
 from tests.support.reference import vectors
@@ -220,7 +220,7 @@ def test_adding(tmp_path: Path) -> None:
         for number, code in ((9008, 1705), (9007, 1706), (9012, 1708)):
             node.cluster.answers["add_agent"] = Refused("taken", number)
             assert (await node.call("POST", "/agents", body={"name": "a"}, status=400))["error"] == code
-        node.cluster.answers["add_agent"] = NodeAway("no engine")
+        node.cluster.answers["add_agent"] = NodeUnavailable("no engine")
         assert (await node.call("POST", "/agents", body={"name": "a"}, status=500))["error"] == 3018
 
     on_lab(tmp_path, work)

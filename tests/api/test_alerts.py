@@ -12,7 +12,7 @@ from typing import Any
 from msgspec import structs
 
 from garrison.coordination.identity.node_info import NodeInfo
-from garrison.core.errors import NodeAway, Refused
+from garrison.core.errors import NodeUnavailable, Refused
 from garrison.history.search.live import AlertBatch
 from garrison.history.search.messages import (
     AgentCount,
@@ -88,7 +88,7 @@ def test_a_failed_node_is_reported_and_an_error_when_all_fail(tmp_path: Path) ->
         async with api_node(tmp_path) as node:
             since = (node.clock.now() - timedelta(hours=1)).timestamp()
             late = found(hit(5), reached=since + 600)
-            node.alerts.answer = lambda name, asked: NodeAway("gone") if name == "node02" else late
+            node.alerts.answer = lambda name, asked: NodeUnavailable("gone") if name == "node02" else late
             data = (await node.call("GET", ALERTS, {"since": "1h"}))["data"]
             assert data["is_complete"] is False and len(data["affected_items"]) == 1
             assert data["nodes"]["node02"]["fault"] == "the node did not answer: gone"

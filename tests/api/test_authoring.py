@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from garrison.core.errors import Fault
+from garrison.core.errors import Diagnostic
 from tests.api.lab import furnish
 from tests.support.api.node import api_node
 
@@ -26,7 +26,9 @@ def test_a_check_of_a_file_needs_the_right_to_upload_it(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             path = "etc/rules/local_rules.xml"
-            node.cluster.faults = [Fault(path=path, line=3, column=7, found="no level", expected="0 to 16")]
+            node.cluster.faults = [
+                Diagnostic(path=path, line=3, column=7, found="no level", expected="0 to 16")
+            ]
             author = await node.user_with("author", may("rules:update"))
 
             async def faults(kind: str, body: bytes, **more: Any) -> list[dict[str, Any]]:

@@ -17,7 +17,7 @@ from garrison.api.nodes.statistics import NodeHours
 from garrison.cluster.rpc.nodes import NodeHealth
 from garrison.config import xml_json
 from garrison.config.xml import decode_xml
-from garrison.core.errors import NodeAway, Refused
+from garrison.core.errors import NodeUnavailable, Refused
 from tests.support.api.node import ApiNode, api_node, settings_of
 from tests.support.questions import filled
 
@@ -60,7 +60,7 @@ def test_one_node_of_many(tmp_path: Path) -> None:
         assert [each[0] for each in node.cluster.asked] == ["node01", "node02"]
         lost = await node.call("GET", "/cluster/node99/status")
         assert lost["error"] == 1 and failed(lost) == {1730: ["node99"]}
-        node.cluster.answers["status"] = NodeAway("silence")
+        node.cluster.answers["status"] = NodeUnavailable("silence")
         assert failed(await node.call("GET", "/cluster/node02/status")) == {3023: ["node02"]}
         node.cluster.answers["status"] = {"items": 1}
         assert failed(await node.call("GET", "/cluster/node02/status")) == {3023: ["node02"]}
@@ -115,7 +115,7 @@ def test_many_nodes(tmp_path: Path) -> None:
             {"name": "node01", "status": "OK"}
         ]
         node.cluster.answers["ruleset_digest"] = lambda given: (
-            "a" if given["node"] == "node01" else NodeAway("x")
+            "a" if given["node"] == "node01" else NodeUnavailable("x")
         )
         synced = await node.call("GET", "/cluster/ruleset/synchronization")
         assert synced["data"]["affected_items"] == [{"name": "node01", "synced": True}] and failed(
@@ -182,7 +182,7 @@ def test_uploads_of_configuration(tmp_path: Path) -> None:
         assert failed(await put(b"x", "/cluster/node99/configuration")) == {1730: ["node99"]}
         node.cluster.answers["set_configuration"] = Refused("faults", 1908)
         assert failed(await put(b"x")) == {1908: ["node01"]}
-        node.cluster.answers["set_configuration"] = NodeAway("silence")
+        node.cluster.answers["set_configuration"] = NodeUnavailable("silence")
         assert failed(await put(b"x", "/cluster/node02/configuration")) == {3023: ["node02"]}
         await node.call(
             "PUT", "/manager/configuration", body=b"x", content_type="application/json", status=406

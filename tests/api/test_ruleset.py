@@ -17,7 +17,7 @@ from garrison.api.ruleset import items as ruleset_items
 from garrison.api.ruleset.items import RulesetFile
 from garrison.api.ruleset.store import RulesetFiles
 from garrison.config.model import FolderConfig, RulesetConfig
-from garrison.core.errors import NodeAway, Refused
+from garrison.core.errors import NodeUnavailable, Refused
 from garrison.filesync.precondition import CHANGED
 from tests.support.api.node import ApiNode, api_node
 
@@ -227,7 +227,7 @@ def test_uploads(tmp_path: Path) -> None:
         assert failed(bad) == {1113: [where]} and "unknown element" in json.dumps(bad)
 
         async def away(path: str, content: bytes | None, who: str, wanted: Sequence[str]) -> None:
-            raise NodeAway("no master")
+            raise NodeUnavailable("no master")
 
         node.cluster.change_file = away  # type: ignore[method-assign]
         assert (await put("/rules/files/new.xml", status=500))["error"] == 3018

@@ -36,7 +36,7 @@ class FaultRecord:
     notes: list[str] = field(default_factory=list)
 
 
-Fault = Callable[[Stage, FaultRecord], None]
+Diagnostic = Callable[[Stage, FaultRecord], None]
 
 
 def _master(stage: Stage) -> Machine:
@@ -235,7 +235,7 @@ def skew(stage: Stage, course: FaultRecord) -> None:
 
 BALANCERS = {"a frozen worker behind nginx": "nginx", "a frozen worker behind HAProxy": "haproxy"}
 """The faults during which the agents know only a balancer, and its program."""
-FAULTS: dict[str, Fault] = {
+FAULTS: dict[str, Diagnostic] = {
     "kill -9 of the master": kill_master,
     "kill -9 of a worker": kill_worker,
     "kill -9 of the master's engine": kill_engine,

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from garrison.cli import agent_control, agent_groups, cluster_control, manage_agents
-from garrison.core.errors import EngineAway, Refused
+from garrison.core.errors import ClusterUnavailable, Refused
 from tests.support.peers.answering import answering
 
 MASTER = {
@@ -84,7 +84,7 @@ def test_cluster_control_lists_and_filters(tmp_path: Path, capsys: Printed) -> N
         ),
         ({"role": {**MASTER, "cluster_enabled": False}}, ["-l"], "ERROR: Cluster is not running.\n"),
         (
-            {"role": MASTER, "nodes": EngineAway("x")},
+            {"role": MASTER, "nodes": ClusterUnavailable("x")},
             ["-l"],
             "ERROR: Error 3023 - The cluster engine is away: x. See garrison cluster status\n",
         ),

@@ -7,7 +7,7 @@ import pytest
 from garrison.config.internal import TABLE, UNUSED, override
 from garrison.config.model import InternalOptions
 from garrison.config.parse import parse_manager
-from garrison.config.sections.reading import Faults
+from garrison.config.sections.reading import Diagnostics
 
 DEFAULTS = InternalOptions()
 
@@ -19,11 +19,11 @@ def test_an_option_at_its_bounds(name: str) -> None:
     assert stock is None or minimum <= stock <= maximum, "None: the node decides"
     apart = "agent.normal_level=0\n" if name == "agent.warn_level" else "agent.warn_level=100\n"
     for value in (minimum, maximum):
-        faults = Faults("f")
+        faults = Diagnostics("f")
         changed = override(DEFAULTS, f"{apart}{name} = {value}\r\n", faults)
         assert getattr(changed, field) == value and faults.all == []
     for bad in (str(maximum + 1), "-1", "x", "", "9" * 5000, "²", "1 2"):
-        faults = Faults("f")
+        faults = Diagnostics("f")
         assert getattr(override(DEFAULTS, f"\n{name}={bad}", faults), field) == getattr(DEFAULTS, field)
         (fault,) = faults.errors
         assert fault.line == 2 and fault.expected == f"expected a whole number from {minimum} to {maximum}"
@@ -32,7 +32,7 @@ def test_an_option_at_its_bounds(name: str) -> None:
 @pytest.mark.parametrize("name", UNUSED)
 def test_an_option_without_use_is_still_checked(name: str) -> None:
     minimum, maximum = UNUSED[name]
-    faults = Faults("f")
+    faults = Diagnostics("f")
     assert override(DEFAULTS, f"{name}={minimum}\n{name}={maximum}\n{name}={maximum + 1}", faults) == DEFAULTS
     assert [(fault.line, fault.is_warning) for fault in faults.all] == [(3, False)]
 
@@ -48,7 +48,7 @@ def test_only_the_operators_own_file_warns_about_unused_options() -> None:
 
 
 def test_levels_must_be_apart_and_lines_must_be_options() -> None:
-    faults = Faults("f")
+    faults = Diagnostics("f")
     override(DEFAULTS, "agent.normal_level=90\nnonsense\n=1\na.b.c=1", faults)
     assert [fault.found for fault in faults.all] == [
         "the line is not an option", "the line is not an option", "the line is not an option",

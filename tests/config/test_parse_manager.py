@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from garrison.config.model import AuthConfig, ForceConfig, ManagerConfig
 from garrison.config.parse import Parsed, parse_manager
-from garrison.core.errors import ConfigError, Fault
+from garrison.core.errors import ConfigError, Diagnostic
 
 KEY = "0123456789abcdef0123456789abcdef"
 
@@ -24,7 +24,7 @@ def cluster(options: str) -> str:
 GOOD = f"<key>{KEY}</key>\n<nodes><node>10.0.0.1</node></nodes>\n"
 
 
-def faults_of(text: str) -> list[Fault]:
+def faults_of(text: str) -> list[Diagnostic]:
     with pytest.raises(ConfigError) as error:
         parse(text)
     return [fault for fault in error.value.faults if not fault.is_warning]

@@ -9,11 +9,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from garrison.config.xml import MAX_BYTES, XmlElement, decode_xml, encode_element
-from garrison.core.errors import ConfigError, Fault
+from garrison.core.errors import ConfigError, Diagnostic
 from tests.support.cost import cost_s
 
 
-def fault_of(text: str) -> Fault:
+def fault_of(text: str) -> Diagnostic:
     with pytest.raises(ConfigError) as error:
         decode_xml(text, "x.conf")
     (fault,) = error.value.faults

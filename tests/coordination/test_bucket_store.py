@@ -15,7 +15,7 @@ from garrison.coordination.bucket_store import EngineBucket
 from garrison.coordination.link import BucketEntry, CaughtUp, Change, Removed
 from garrison.coordination.session import EngineSession
 from garrison.coordination.stream_reader import present_entries
-from garrison.core.errors import EngineAway
+from garrison.core.errors import ClusterUnavailable
 from tests.support.clock import FakeClock
 from tests.support.played import played
 
@@ -65,7 +65,7 @@ async def test_the_next_leader_is_waited_for() -> None:
 @played
 async def test_not_for_long() -> None:
     link: Any = Link(deaf=3)
-    with pytest.raises(EngineAway):
+    with pytest.raises(ClusterUnavailable):
         await EngineBucket(link, "agents", None, 3).put("a", b"1")
     assert link.taken == [False]
 
@@ -75,7 +75,7 @@ async def test_a_write_that_the_former_leader_lost_is_sent_again_as_the_same_one
     link: Any = Link(deaf=1, lost=2)
     assert await EngineBucket(link, "agents", None, 3).put("a", b"1") == 7
     assert len(link.ids) == 4 and len(set(link.ids)) == 1, "the engine can know it again"
-    with pytest.raises(EngineAway):
+    with pytest.raises(ClusterUnavailable):
         await EngineBucket(Link(lost=3), "agents", None, 3).put("a", b"1")  # type: ignore[arg-type]
 
 
@@ -101,5 +101,5 @@ async def test_who_lists_a_table_sees_what_was_written_before() -> None:
     )
     for minimum, keys in ((0, "12"), (2, "12"), (3, "2"), (4, "23")):
         assert "".join(each.key for each in await present_entries(told(*behind), "pushed", minimum)) == keys
-    with pytest.raises(EngineAway):
+    with pytest.raises(ClusterUnavailable):
         await present_entries(told(*behind), "pushed", 6)

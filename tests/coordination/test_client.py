@@ -16,7 +16,7 @@ from garrison.coordination.client import EngineLink
 from garrison.coordination.link import Bucket, BucketEntry, BucketWrite, CaughtUp, Removed
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
-from garrison.core.errors import EngineAway, FabricError, GarrisonError, NodeAway
+from garrison.core.errors import ClusterUnavailable, CoordinationError, GarrisonError, NodeUnavailable
 from garrison.core.tasks import Stop, start
 from tests.support.engine import ENDS_WITHIN_S, Member, engines, linked
 from tests.support.wait import until
@@ -163,15 +163,15 @@ def test_a_caller_hears_at_once_that_the_answer_failed_or_that_too_many_ask(tmp_
                 return b"done"
 
             async def write(_: bytes) -> bytes:
-                raise EngineAway("no leader")
+                raise ClusterUnavailable("no leader")
 
             two.serve("write", write)
-            with pytest.raises(FabricError, match="a change may still take effect"):
+            with pytest.raises(CoordinationError, match="a change may still take effect"):
                 await one.call("two", "write", b"", 60.0)
             two.serve("fail", fail)
             two.serve("wait", wait)
             far_longer_than_until_s = 600.0
-            with pytest.raises(FabricError) as failure:
+            with pytest.raises(CoordinationError) as failure:
                 await one.call("two", "fail", b"", far_longer_than_until_s)
             assert "secret" not in str(failure.value)
             asking = [
@@ -179,7 +179,7 @@ def test_a_caller_hears_at_once_that_the_answer_failed_or_that_too_many_ask(tmp_
             ]
             refused = await until(lambda: [task for task in asking if task.done()])
             told = refused[0].exception()
-            assert isinstance(told, GarrisonError) and not isinstance(told, NodeAway)
+            assert isinstance(told, GarrisonError) and not isinstance(told, NodeUnavailable)
             release.set()
             answers = await asyncio.gather(*asking, return_exceptions=True)
             assert answers.count(b"done") + two.refused_calls == 400
@@ -195,7 +195,7 @@ def test_the_longest_value_and_a_long_file_fit(tmp_path: Path) -> None:
             await bucket.put("long", longest)
             entry = await bucket.get("long")
             assert entry is not None and entry.value == longest
-            with pytest.raises(FabricError):
+            with pytest.raises(CoordinationError):
                 await bucket.put("long", longest + b"x")
             store = await link.files("shared")
             content = os.urandom(24 << 20)

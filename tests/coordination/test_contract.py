@@ -12,7 +12,14 @@ from typing import Any
 import pytest
 
 from garrison.coordination.link import BucketEntry, BucketWrite, CaughtUp, ClusterLink, Removed
-from garrison.core.errors import Conflict, FabricError, KeyTaken, NodeAway, Refused, WrongRevision
+from garrison.core.errors import (
+    Conflict,
+    CoordinationError,
+    KeyTaken,
+    NodeUnavailable,
+    Refused,
+    WrongRevision,
+)
 from garrison.core.tasks import Stop, start
 from tests.simulation.fabric import Network, SimHub, SimLink
 from tests.simulation.loop import SimLoop
@@ -59,7 +66,7 @@ async def table(links: Pair) -> None:
     assert await other.get("agent.001") is None
     assert await other.create("agent.001", b"again") > newer
     for wrong in ("", "x" * 600):
-        with pytest.raises(FabricError):
+        with pytest.raises(CoordinationError):
             await bucket.put(wrong, b"")
 
 
@@ -95,7 +102,7 @@ async def writing_together(links: Pair) -> None:
         )
     assert conflict.value.keys == {"a"}
     assert (await bucket.write([BucketWrite(key="b", value=b"5", revision=revisions[1])]))[0] > revisions[2]
-    with pytest.raises(FabricError):
+    with pytest.raises(CoordinationError):
         await bucket.write([])
 
 
@@ -157,7 +164,7 @@ async def contents(links: Pair) -> None:
     assert await store.put(big) == digest
     assert await (await two.files("shared")).get(digest) == big
     await store.delete(digest)
-    with pytest.raises(FabricError):
+    with pytest.raises(CoordinationError):
         await store.get(digest)
 
 
@@ -197,7 +204,7 @@ async def calling(links: Pair) -> None:
     assert refusal.value.code == 1701
     with pytest.raises(Refused):
         await one.call("two", "__class__", b"", 60)
-    with pytest.raises(NodeAway):
+    with pytest.raises(NodeUnavailable):
         await one.call("three", "double", b"", 1)
 
 

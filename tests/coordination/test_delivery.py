@@ -6,7 +6,7 @@ import pytest
 from nats.aio.msg import Msg
 
 from garrison.coordination.stream_reader import delivery
-from garrison.core.errors import EngineAway
+from garrison.core.errors import ClusterUnavailable
 
 REPLIES = [
     "$JS.ACK.KV_agents.c1.1.205.7.1700000000000000000.41",
@@ -26,5 +26,5 @@ def test_it_is_read_as_the_client_reads_it(reply: str) -> None:
     "reply", ["", "x", "$JS.ACK.a", "$JS.ACK.a.b.1.x.7.1.2", "$JS.NAK.a.b.1.205.7.1.2", "a." * 9]
 )
 def test_another_form_begins_the_watch_anew(reply: str) -> None:
-    with pytest.raises(EngineAway):
+    with pytest.raises(ClusterUnavailable):
         delivery(reply)

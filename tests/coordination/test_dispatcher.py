@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from garrison.cluster.rpc.groups import AddGroup
-from garrison.core.errors import GarrisonError, NodeAway, Refused
+from garrison.core.errors import GarrisonError, NodeUnavailable, Refused
 from tests.support.questions import dependencies
 
 EXISTS = "The group already exists: web"
@@ -23,12 +23,12 @@ def refusal_after(outcomes: dict[str, GarrisonError]) -> Refused:
     link = SimpleNamespace(node_name="w1", transfers=None, call=call)
     dispatcher = dependencies(link, SimpleNamespace(holder=iter(outcomes).__next__)).dispatcher
     with pytest.raises(Refused) as raised:
-        asyncio.run(dispatcher.ask_master(AddGroup("web")))
+        asyncio.run(dispatcher.call_master(AddGroup("web")))
     return raised.value
 
 
 def test_a_refusal_after_an_unanswered_try_says_that_the_work_may_be_done() -> None:
-    refusal = refusal_after({"m1": NodeAway("no answer"), "m2": Refused(EXISTS, 1711)})
+    refusal = refusal_after({"m1": NodeUnavailable("no answer"), "m2": Refused(EXISTS, 1711)})
     assert refusal.code == 1711
     assert refusal.message == f"{EXISTS} (m1 did not answer an earlier try, and may have carried it out)"
 

@@ -29,10 +29,10 @@ from garrison.coordination.nats.conf import inbox_of, replicas
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import (
-    EngineAway,
-    FabricError,
+    ClusterUnavailable,
+    CoordinationError,
     KeyTaken,
-    NodeAway,
+    NodeUnavailable,
     PeerError,
     Refused,
     WrongRevision,
@@ -122,7 +122,7 @@ async def test_who_is_not_listed_is_not_let_in_and_who_is_revoked_is_cut_off(tmp
         trusted(members[0]) as (one, store),
         issued(members[0], tmp_path) as w1,
     ):
-        with pytest.raises(EngineAway):
+        with pytest.raises(ClusterUnavailable):
             await w1.publish("status.seen", b"")
         await store.add(WORKER)
         await asyncio.wait_for(w1.connected.wait(), CONNECTS_WITHIN_S)
@@ -181,9 +181,9 @@ async def test_files(tmp_path: Path) -> None:
         digest = await (await one.files("shared")).put(content)
         files = await w1.files("shared")
         assert await files.get(digest) == content
-        with pytest.raises(FabricError):
+        with pytest.raises(CoordinationError):
             await files.get("0" * 64)
-        with pytest.raises(FabricError):
+        with pytest.raises(CoordinationError):
             await files.put(b"x")
         with pytest.raises(Refused):
             await (await w1.files("other")).get(digest)
@@ -273,9 +273,9 @@ async def test_calls_both_ways_and_those_that_a_worker_may_not_make(tmp_path: Pa
         assert await one.call("w1", "own_health", b"y", 30.0) == b"w1 heard y"
         with pytest.raises(Refused, match="may not"):
             await w1.call("one", "send_control", b"x", 5.0)
-        with pytest.raises(NodeAway):
+        with pytest.raises(NodeUnavailable):
             await w1.call("nobody", "release", b"x", 5.0)
-        with pytest.raises(NodeAway):
+        with pytest.raises(NodeUnavailable):
             await one.call("nobody", "release", b"x", 5.0)
 
 
@@ -325,7 +325,7 @@ async def test_questions_of_no_known_form_are_refused(tmp_path: Path) -> None:
             ("nonsense", b"{}"),
         ):
             message = await w1.client().request(f"gate.w1.any.{command}", data, timeout=60)
-            with pytest.raises((Refused, FabricError)):
+            with pytest.raises((Refused, CoordinationError)):
                 messages.decode_answer(message.data.removeprefix(b"+"), dict)
 
 

@@ -14,7 +14,7 @@ from garrison.coordination.identity.certificates import derive_authorities
 from garrison.coordination.peers_client import CountedPeer, EnginePeers, decode_peers
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
-from garrison.core.errors import EngineAway, FabricError, PeerError
+from garrison.core.errors import ClusterUnavailable, CoordinationError, PeerError
 from tests.support.engine import KEY, engines, linked
 from tests.support.wait import until
 
@@ -75,7 +75,7 @@ def test_a_member_that_is_gone_counts_no_more(tmp_path: Path) -> None:
                 """Asked again: while the others elect a leader nobody hears it, or the answer is lost."""
                 if await are({"n0", "n1"}):
                     return True
-                with contextlib.suppress(FabricError):
+                with contextlib.suppress(CoordinationError):
                     await peers.take_out(lost, *asked)
                 return False
 
@@ -83,7 +83,7 @@ def test_a_member_that_is_gone_counts_no_more(tmp_path: Path) -> None:
             three[2].begin()
             assert not list(tmp_path.glob("membership.*")), "the leaf is not kept"
             other = derive_authorities("f" * 32, "test").nodes
-            with pytest.raises(EngineAway):
+            with pytest.raises(ClusterUnavailable):
                 await peers.all(member, other, three[0].files)
 
     asyncio.run(story())

@@ -9,7 +9,7 @@ import pytest
 from garrison.coordination.transfer import Chunk, Move, Transfer, Transfers
 from garrison.coordination.transfer_window import TransferWindow
 from garrison.core.clock import SystemClock
-from garrison.core.errors import EngineAway, FabricError, NodeAway
+from garrison.core.errors import ClusterUnavailable, CoordinationError, NodeUnavailable
 
 DATA = bytes(range(256)) * 4000
 
@@ -46,7 +46,7 @@ def test_a_transfer_resumes_after_minutes_without_the_engine_and_is_named_meanwh
     async def move(offset: int, length: int, timeout_s: float) -> Chunk:
         problems.update(transfers.problems({}))
         if offset > 500_000 and clock.at_s < 300:
-            raise EngineAway("cut")
+            raise ClusterUnavailable("cut")
         offsets.append(offset)
         return Chunk(DATA[offset : offset + length], len(DATA))
 
@@ -59,10 +59,10 @@ def test_a_transfer_resumes_after_minutes_without_the_engine_and_is_named_meanwh
 def test_a_transfer_ends_when_the_other_node_stays_away() -> None:
     async def move(offset: int, length: int, timeout_s: float) -> Chunk:
         if offset:
-            raise NodeAway("gone")
+            raise NodeUnavailable("gone")
         return Chunk(DATA[:length], len(DATA))
 
-    with pytest.raises(NodeAway):
+    with pytest.raises(NodeUnavailable):
         read(Transfers(SkippingClock()), move)
 
 
@@ -78,7 +78,7 @@ def test_a_peer_with_fixed_chunks_is_asked_once_for_each_and_short_chunks_are_re
 
     assert read(Transfers(SkippingClock()), fixed) == DATA
     assert offsets == [0, 512 << 10]
-    with pytest.raises(FabricError, match="do not fit"):
+    with pytest.raises(CoordinationError, match="do not fit"):
         read(Transfers(SkippingClock()), short)
 
 
@@ -87,7 +87,7 @@ def test_the_status_counts_the_failing_transfers_that_it_does_not_name() -> None
     transfers = Transfers(clock)
     for clock.at_s in (0.0, 30.0):
         for number in range(8):
-            with pytest.raises(EngineAway), transfers.noting_failures(f"file{number}"):
-                raise EngineAway("cut")
+            with pytest.raises(ClusterUnavailable), transfers.noting_failures(f"file{number}"):
+                raise ClusterUnavailable("cut")
     problems = transfers.problems({})
     assert len(problems) == 6 and problems[-1].startswith("3 more transfers keep failing")

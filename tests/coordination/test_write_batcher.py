@@ -9,7 +9,7 @@ import pytest
 
 from garrison.coordination.link import Bucket, BucketWrite
 from garrison.coordination.write_batcher import MANY_CALLERS, WriteBatcher
-from garrison.core.errors import Conflict, EngineAway
+from garrison.core.errors import ClusterUnavailable, Conflict
 from tests.support.clock import FakeClock
 from tests.support.memory_fabric import Hub, MemoryBucket
 from tests.support.played import played
@@ -96,4 +96,4 @@ async def test_at_its_end_nobody_waits_for_ever() -> None:
     waiting = asyncio.gather(together.write(new("a")), together.write(new("a")), return_exceptions=True)
     await reached.wait()
     await together.end()
-    assert [type(error) for error in await waiting] == [EngineAway, EngineAway]
+    assert [type(error) for error in await waiting] == [ClusterUnavailable, ClusterUnavailable]

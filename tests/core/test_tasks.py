@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from garrison.core.clock import SystemClock
-from garrison.core.errors import FabricError
+from garrison.core.errors import CoordinationError
 from garrison.core.tasks import Stop, TaskSet, Wakeup, first_of, follow, keep_running, pause, run_all, start
 from tests.support.clock import FakeClock
 
@@ -168,7 +168,7 @@ def test_the_first_wait_ends_coroutines_but_not_the_futures_of_the_caller() -> N
 
 def test_a_table_is_watched_again_unless_the_error_is_a_bug(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("garrison.core.tasks.WATCH_AGAIN_S", 0.0)
-    ends = iter([FabricError("away"), None, KeyError("bug")])
+    ends = iter([CoordinationError("away"), None, KeyError("bug")])
 
     async def watch(stop: Stop) -> None:
         if (error := next(ends)) is not None:

@@ -12,7 +12,7 @@ from zlib import crc32
 
 import pytest
 
-from garrison.core.errors import FabricError, Refused
+from garrison.core.errors import CoordinationError, Refused
 from garrison.core.tasks import Stop, start
 from garrison.filesync import change_store, manifest, precondition, versions
 from garrison.filesync.local_store import item_of
@@ -386,7 +386,7 @@ def test_what_a_file_held_before_stays_known_with_who_put_it_there(
             assert len(kept) == versions.MAX_KEPT + 1 and kept[0] == ("b'two'", "api:eve")
             assert kept[-1] == ("b'0'", "api:ann")
             files = await hub.link("any").files("shared")
-            with pytest.raises(FabricError):  # nobody names it any more
+            with pytest.raises(CoordinationError):  # nobody names it any more
                 await files.get(hashlib.sha256(b"by hand").hexdigest())
             with pytest.raises(Refused, match="no such version"):
                 await worker.files.changes.version(path, hashlib.sha256(b"secret\n").hexdigest())

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from garrison.config.model import HistoryBucketConfig, HistoryConfig
-from garrison.coordination.dispatcher import Dispatcher, ask_over
+from garrison.coordination.dispatcher import Dispatcher, call_node
 from garrison.coordination.transfer import Transfers
 from garrison.core.clock import SystemClock
 from garrison.core.errors import Refused, StoreError
@@ -76,7 +76,7 @@ def test_a_copy_follows_merges_and_survives_its_node(
         )
     assert not times_of(tmp_path)
     with pytest.raises(Refused, match="no such segment"):
-        asyncio.run(ask_over(link, "m2", ReadSegment("alerts", "../../../etc/client.keys", 1)))
+        asyncio.run(call_node(link, "m2", ReadSegment("alerts", "../../../etc/client.keys", 1)))
     with pytest.raises(StoreError, match="wrong checksum"):
         copy.receive(copy.segments()[0], b"other bytes")
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from garrison.history.database import HistoryEngine
+from garrison.history.database import HistoryDatabase
 
 
 def test_a_python_without_files_in_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr("os.memfd_create", raising=False)
-    with closing(HistoryEngine(tmp_path)) as engine:
+    with closing(HistoryDatabase(tmp_path)) as engine:
         engine.add(b'{"level":5}')
         assert engine.duck.execute("FROM read_ndjson(?)", [engine.lines_path]).fetchall() == [(5,)]

@@ -12,12 +12,12 @@ from pathlib import Path
 from typing import Any
 
 from garrison.config.model import InternalOptions, RemoteConfig
-from garrison.core.errors import EngineAway
+from garrison.core.errors import ClusterUnavailable
 from garrison.core.limits.budget import Budget
 from garrison.core.tasks import Stop, start
 from garrison.ingest.ports import AgentEvent, AgentServerDependencies
 from garrison.ingest.server import AgentServer
-from garrison.ingest.wal import EventJournal
+from garrison.ingest.wal import WriteAheadLog
 from garrison.registry.model import Agent
 from garrison.wire import agent_message, node_probe
 from tests.support.clock import FakeClock, SeededEntropy
@@ -50,7 +50,7 @@ class Node:
         self,
         tmp_path: Path,
         options: InternalOptions | None = None,
-        journal: EventJournal | None = None,
+        journal: WriteAheadLog | None = None,
         node_budget: Budget | None = None,
         **config: Any,
     ) -> None:
@@ -95,7 +95,7 @@ class Node:
     async def find(self, identity: str) -> Agent | None:
         await asyncio.sleep(0)
         if self.is_cut_off:
-            raise EngineAway("no member is reachable")
+            raise ClusterUnavailable("no member is reachable")
         return self.in_engine.get(identity)
 
     async def find_address(self, ip: str) -> Agent | None:

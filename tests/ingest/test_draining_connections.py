@@ -50,7 +50,7 @@ def test_who_is_turned_away_is_so_until_the_time_and_not_after(calls: list[tuple
     turned, model, now = RedirectedAgents(), dict[str, int](), 0
     for identity, later, span in calls:
         now += later
-        turned.turn_away(identity, now + span)
+        turned.refuse_agent(identity, now + span)
         model[identity] = now + span
         for each, end in model.items():
             assert turned.holds(each, now) == (now < end)
@@ -61,7 +61,7 @@ def test_who_is_turned_away_is_so_until_the_time_and_not_after(calls: list[tuple
 def test_the_memory_of_the_turned_away_is_bounded() -> None:
     turned = RedirectedAgents(maximum=2)
     for identity in ("1", "2", "3"):
-        turned.turn_away(identity, 10)
+        turned.refuse_agent(identity, 10)
     assert [turned.holds(identity, 0) for identity in ("1", "2", "3")] == [False, True, True]
 
 
@@ -124,12 +124,12 @@ def test_the_old_connection_of_an_agent_that_has_gone_holds_no_place(tmp_path: P
         async with running(Node(tmp_path)) as node:
             old = await StockAgent(WEB).connect(node.port)
             await old.hello()
-            assert not await node.server.let_go(WEB.id)
+            assert not await node.server.release_agent(WEB.id)
             await old.answer()
             node.server.move(WEB.id, 0)
             new = await StockAgent(WEB).connect(node.port)
             assert await new.hello() == control.ACK
-            assert not await node.server.let_go(WEB.id), "the new connection is fresh"
+            assert not await node.server.release_agent(WEB.id), "the new connection is fresh"
             await new.answer()
             before = list(node.statuses)
             old.keepalive()
@@ -142,7 +142,7 @@ def test_the_old_connection_of_an_agent_that_has_gone_holds_no_place(tmp_path: P
             new.keepalive()
             assert await new.receive() == control.ACK and node.server.connected() == 1
             node.server.move(WEB.id, 60)
-            assert await node.server.let_go(WEB.id), "another node may serve it at once"
+            assert await node.server.release_agent(WEB.id), "another node may serve it at once"
 
     scene(play())
 
@@ -235,7 +235,7 @@ def test_a_later_session_on_another_node_ends_the_one_here_and_what_came_on_it_i
             agent = await StockAgent(WEB).connect(node.port)
             await agent.hello()
             node.server.served_elsewhere(WEB.id, "m2")
-            assert node.server.connected() == 0 and await node.server.let_go(WEB.id)
+            assert node.server.connected() == 0 and await node.server.release_agent(WEB.id)
             agent.send(b"1:a:sent before the end was seen")
             await until(lambda: [event.text for event in node.events] == [b"sent before the end was seen"])
             assert await agent.receive() == b""

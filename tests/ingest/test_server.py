@@ -176,10 +176,10 @@ def test_another_live_node_keeps_its_agent(tmp_path: Path) -> None:
             node.may = True
             agent = await StockAgent(WEB).connect(node.port)
             assert await agent.hello() == control.ACK
-            assert not await node.server.let_go("001")
+            assert not await node.server.release_agent("001")
             await node.clock.advance(61)
-            assert await node.server.let_go("001") and await agent.ended()
-            assert await node.server.let_go("001")
+            assert await node.server.release_agent("001") and await agent.ended()
+            assert await node.server.release_agent("001")
 
     scene(play())
 

@@ -54,7 +54,7 @@ def test_an_agent_that_starts_anew_is_served_from_its_new_port_at_once(tmp_path:
                 assert await agent.receive() == control.SYSCHECK_RESTART
                 agent.close()
             assert node.server.connected() == 1
-            assert await node.server.let_go("001") and node.server.connected() == 0
+            assert await node.server.release_agent("001") and node.server.connected() == 0
 
     scene(play())
 
@@ -206,7 +206,7 @@ def test_a_node_that_takes_no_agents_counts_their_datagrams_and_closes_after_the
             served.send(KEEPALIVE)
             assert await served.receive() == control.ACK
             assert node.server.move("001", 0) and await served.receive() == control.FORCE_RECONNECT
-            assert await node.server.let_go("001") and node.sent_away == ["001"]
+            assert await node.server.release_agent("001") and node.sent_away == ["001"]
             await node.clock.advance(CLOSE_AFTER_S + 2)
             with pytest.raises(ConnectionRefusedError):
                 served.send(STARTUP)

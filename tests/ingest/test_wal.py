@@ -11,16 +11,16 @@ import pytest
 
 from garrison.config.home import Home
 from garrison.config.memory_names_store import MemoryPaths, memory_paths, renew_memory_names
-from garrison.config.model import JournalMode
+from garrison.config.model import WalMode
 from garrison.core.entropy import SystemEntropy
 from garrison.ingest import wal
-from garrison.ingest.wal import EventJournal, LeftSegment, journal_folder
+from garrison.ingest.wal import LeftSegment, WriteAheadLog, journal_folder
 from tests.support.clock import FakeClock
 from tests.support.wait import until
 
 
-def journal_in(root: Path, mode: int = JournalMode.DISK, clock: FakeClock | None = None) -> EventJournal:
-    return EventJournal(Home(root), mode, "agents", clock or FakeClock())
+def journal_in(root: Path, mode: int = WalMode.DISK, clock: FakeClock | None = None) -> WriteAheadLog:
+    return WriteAheadLog(Home(root), mode, "agents", clock or FakeClock())
 
 
 def files(root: Path) -> list[Path]:
@@ -31,7 +31,7 @@ def left(root: Path) -> list[bytes]:
     return [text for path in files(root) for record in LeftSegment(path).records for text in record.messages]
 
 
-def add(journal: EventJournal, line: bytes) -> int:
+def add(journal: WriteAheadLog, line: bytes) -> int:
     journal.append("192.0.2.7", 1.0, [line], is_sealed=False)
     return journal.position
 
@@ -97,8 +97,8 @@ def test_a_planted_link_in_shared_memory_gets_nothing(
 ) -> None:
     monkeypatch.setattr(wal, "SHARED_MEMORY", tmp_path)
     (tmp_path / "theirs").mkdir()
-    journal_folder(Home(tmp_path), JournalMode.MEMORY).symlink_to(tmp_path / "theirs")
-    journal = journal_in(tmp_path, JournalMode.MEMORY)
+    journal_folder(Home(tmp_path), WalMode.MEMORY).symlink_to(tmp_path / "theirs")
+    journal = journal_in(tmp_path, WalMode.MEMORY)
     add(journal, b"line")
     assert "no folder of this user" in journal.problem and not any((tmp_path / "theirs").iterdir())
     assert left(tmp_path) == [b"line"] and journal.has_room(), "the disk stands in"
@@ -110,7 +110,7 @@ def test_one_sync_covers_many_reads(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
     async def play() -> None:
         clock = FakeClock()
-        journal = journal_in(tmp_path, JournalMode.SYNCED, clock)
+        journal = journal_in(tmp_path, WalMode.SYNCED, clock)
         for _ in range(6):
             add(journal, bytes(60_000))
         await clock.advance(1)

@@ -26,7 +26,7 @@ FORMS = {
     "without receipts": {"garrison.acceptors": 0, "garrison.analyzers": 0, "garrison.receipts": 0},
     "agents over UDP": {"garrison.acceptors": 0, "garrison.analyzers": 0},
 }
-Fault = Callable[[Site], None]
+Diagnostic = Callable[[Site], None]
 
 
 def restart(site: Site) -> None:
@@ -83,7 +83,7 @@ def failing_disk(site: Site) -> None:
     site.start_node()
 
 
-def repeated(kill: Fault) -> Fault:
+def repeated(kill: Diagnostic) -> Diagnostic:
     """Kill several times, because one kill may fall between two bursts. Each kill waits for the earlier lines."""
 
     def kill_some_times(site: Site) -> None:
@@ -114,7 +114,7 @@ def kill_agent(site: Site) -> None:
     site.agents["a1"].start()
 
 
-FAULTS: dict[str, Fault] = {
+FAULTS: dict[str, Diagnostic] = {
     "no fault": lambda site: time.sleep(5),
     "restart": restart,
     "reload, three times": reload,
@@ -172,7 +172,7 @@ def play(
             site.close()
 
 
-def _befall(site: Site, name: str, fault: Fault) -> Row:
+def _befall(site: Site, name: str, fault: Diagnostic) -> Row:
     told = site.told()
     began = dict(site.written)
     fault(site)

@@ -9,7 +9,7 @@ from garrison.api.agents.items import manager_row
 from garrison.api.backend.service import LocalAgents
 from garrison.config.home import Home
 from garrison.filesync.group_store import GroupStore, GroupVersion, Versions
-from garrison.registry.enrollment_store import EnrollOrder
+from garrison.registry.enrollment_store import NewAgent
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
 from garrison.wire.keepalive import Keepalive
@@ -23,7 +23,7 @@ def test_a_keepalive_that_says_nothing_new_moves_the_time(tmp_path: Path) -> Non
         status_table = AgentStatusTable(hub.link("a"), "a", clock)
         registry = Registry(hub.link("a"), Home(tmp_path), clock, SeededEntropy(), status_table.get)
         agents = LocalAgents(registry, status_table, manager_row("gate", "a"), GroupStore(tmp_path))
-        agent = await registry.enroll(EnrollOrder(name="web01"))
+        agent = await registry.enroll(NewAgent(name="web01"))
         status_table.record_startup(agent.id, "s1", "v4.14.7")
         status_table.record_keepalive(agent.id, "s1", Keepalive(uname="Linux"), synced=True)
         before = agents.status(agent.id)
@@ -52,7 +52,7 @@ def test_a_silent_agent_is_not_synced_after_its_group_has_changed(tmp_path: Path
     agents = LocalAgents(registry, status_table, manager_row("gate", "a"), groups)
 
     async def scene() -> None:
-        await registry.enroll(EnrollOrder(name="web01"))
+        await registry.enroll(NewAgent(name="web01"))
         groups.use(with_conf(b"old"))
         bundle = groups.bundle(("default",))
         assert bundle is not None

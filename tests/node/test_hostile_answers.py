@@ -14,9 +14,9 @@ from garrison.cluster.rpc.agents import AskOwnAgent
 from garrison.cluster.rpc.failover import DrainProgress
 from garrison.cluster.rpc.nodes import FileHealth
 from garrison.cluster.status.report import NodeReport, OutputStatus, shortened
-from garrison.coordination.dispatcher import ask_over
+from garrison.coordination.dispatcher import call_node
 from garrison.coordination.identity.node_info import NodeInfo
-from garrison.core.errors import FabricError, PeerError
+from garrison.core.errors import CoordinationError, PeerError
 from garrison.core.rpc import convert, decode, encode
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
@@ -83,8 +83,8 @@ def test_an_invalid_answer_keeps_out_no_agent_and_is_no_reply(nonsense: bytes) -
         statuses: Any = {"001": AgentStatus(id="001", state="active", node="w1")}
         trusted: Any = SimpleNamespace(is_restricted=lambda node: False)
         assert await may_take("001", statuses, hub.link("m1"), trusted, lambda node: True)
-        with pytest.raises(FabricError, match="node w1 sent an invalid answer"):
-            await ask_over(hub.link("m1"), "w1", AskOwnAgent("001", "agent", "getstate"))
+        with pytest.raises(CoordinationError, match="node w1 sent an invalid answer"):
+            await call_node(hub.link("m1"), "w1", AskOwnAgent("001", "agent", "getstate"))
 
     scene()
 

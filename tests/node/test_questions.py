@@ -17,7 +17,7 @@ from garrison.api.backend.rpc_server import answer_node
 from garrison.cluster.agent_commands import AgentCommands
 from garrison.cluster.rpc.agents import AddAgent, ShowKeyLine
 from garrison.cluster.rpc.status import ClockReading
-from garrison.coordination.dispatcher import HANDLERS, ApiEnvelope, ask_over
+from garrison.coordination.dispatcher import HANDLERS, ApiEnvelope, call_node
 from garrison.coordination.gateway import rights
 from garrison.core.errors import PeerError, Refused
 from garrison.core.rpc import TABLE, Via, decode, encode
@@ -29,7 +29,7 @@ from tests.support.questions import dependencies, kind_named
 SOURCE = Path(__file__).resolve().parents[2] / "src"
 TEXTS = {path: path.read_text("utf-8") for path in SOURCE.rglob("*.py")}
 for path, text in TEXTS.items():
-    if "\n@row(" in text:
+    if "\n@rpc(" in text:
         import_module(".".join(path.relative_to(SOURCE).with_suffix("").parts))
 ROWS = {kind: each for kind, each in TABLE.items() if kind.__module__.startswith("garrison.")}
 PINNED = json.loads(Path(__file__).with_name("node_protocol.json").read_text())
@@ -110,7 +110,7 @@ async def test_another_node_cannot_send_a_command_of_the_tools() -> None:
     deps = dependencies(hub.link("m1"))
     deps.dispatcher.add(AgentCommands(deps))
     with pytest.raises(Refused, match="Unknown command"):
-        await ask_over(hub.link("w1"), "m1", ShowKeyLine("001"))
+        await call_node(hub.link("w1"), "m1", ShowKeyLine("001"))
     with pytest.raises(Refused, match="not known"):
         await answer_node(deps.dispatcher, encode(ApiEnvelope("agent_line", {"id": "001"})))
 

@@ -16,7 +16,7 @@ from garrison.alerts.rotation import ALERTS_JSON
 from garrison.config.home import Home
 from garrison.outputs import delivery
 from garrison.outputs.alert import OutgoingAlert
-from garrison.outputs.destination import BatchReceipt, BatchRefused, Destination, DestinationAway
+from garrison.outputs.destination import BatchReceipt, BatchRefused, Destination, DestinationUnavailable
 from tests.outputs.lab import NOW, OutputLab, alert, write_alerts
 
 TODAY, DAY = NOW.date(), timedelta(days=1)
@@ -27,7 +27,7 @@ class Recorder(Destination):
 
     def __init__(self, root: Path, room: int = 10_000) -> None:
         self.root, self.room = root, room
-        self.failure: Exception = DestinationAway("full")
+        self.failure: Exception = DestinationUnavailable("full")
         self.alerts: list[OutgoingAlert] = []
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
@@ -239,7 +239,7 @@ def test_dead_letters_are_sent_again_with_their_ids_also_after_a_restart(peer: R
         peer.room, peer.failure = 0, BatchRefused("too large")
         lab.deliver(alert(1), alert(2), b"no alert\n", alert(3, level=0), alert(4))
         ids = [each["id"] for each in lab.dead_letters()]
-        peer.room, peer.failure = 1, DestinationAway("full")
+        peer.room, peer.failure = 1, DestinationUnavailable("full")
         assert lab.run(lab.delivery.resend_dead_letters()) == 5
         assert lab.deliver().state == "failing"
     peer.room = 100

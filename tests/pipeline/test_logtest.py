@@ -13,7 +13,7 @@ from garrison.alerts.record import Context
 from garrison.analysis.compile import compile_program
 from garrison.analysis.source import Source, SourceFile
 from garrison.config.model import RuleTestConfig
-from garrison.core.errors import Fault
+from garrison.core.errors import Diagnostic
 from garrison.pipeline.logtest import BadRequest, LogTestSessions, Process, Remove, not_loaded, read_request
 
 RULES = b"""<group name="t,">
@@ -168,7 +168,7 @@ def test_a_refused_event_tells_no_more_messages_than_others() -> None:
 
 
 def test_a_ruleset_that_does_not_load_tells_its_faults() -> None:
-    faults = [Fault(path="r.xml", line=3, found="rule without a description", expected="one")]
+    faults = [Diagnostic(path="r.xml", line=3, found="rule without a description", expected="one")]
     data = not_loaded(faults)["data"]
     assert data["codemsg"] == -1
     assert data["messages"] == [f"ERROR: {faults[0]}", "ERROR: (7311): Failure to initializing session"]

@@ -15,13 +15,13 @@ from garrison.analysis.compile import compile_program
 from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.config.home import Home
-from garrison.config.model import JournalMode
+from garrison.config.model import WalMode
 from garrison.core.tasks import Stop, start
 from garrison.ingest.protocol.message_reader import read_event
 from garrison.outputs.alert import decode_alert
 from garrison.pipeline.event_batch import Event
 from garrison.pipeline.events import EventPipeline
-from garrison.pipeline.wal_replay import NodeJournals
+from garrison.pipeline.wal_replay import NodeWals
 from garrison.ruleset import FOLDER
 from garrison.wire.receipts import split_number
 from tests.ingest.lab import DB, WEB
@@ -48,9 +48,7 @@ class NodeRun(EventPipeline):
         home, clock, self.fatal = Home(root), FakeClock(), fatal
         self.sink = AlertSink(home.logs, SinkPlan(), Context(manager_name="m1"), clock)
         super().__init__(Analyzer(starter_program(), host_name=b"m1"), self.sink, lambda: 1.0)
-        self.journals = NodeJournals(
-            home, JournalMode.DISK, self, {WEB.id: WEB}.get, self.recent.fatal.add, clock
-        )
+        self.journals = NodeWals(home, WalMode.DISK, self, {WEB.id: WEB}.get, self.recent.fatal.add, clock)
         self.left = self.journals.recover()
 
     def offer_own(self, events: Sequence[Event]) -> bool:

@@ -12,7 +12,7 @@ from garrison.core.errors import PeerError
 from garrison.core.tasks import start
 from garrison.pipeline import event_batch
 from garrison.processes import messages as m
-from garrison.processes.control_link import ControlLink, ProcessAway
+from garrison.processes.control_link import ControlLink, ProcessUnavailable
 from garrison.processes.event_link import EventReceiver, EventSender
 from garrison.processes.frames import encode_frame
 from tests.support.wait import until
@@ -35,13 +35,13 @@ async def raw(one: asyncio.BaseProtocol) -> socket.socket:
 class Side:
     """One end of a control stream that records its messages."""
 
-    def __init__(self, union: object, answer: Callable[[m.Question], Awaitable[m.Value]]) -> None:
+    def __init__(self, union: object, answer: Callable[[m.Request], Awaitable[m.Value]]) -> None:
         self.heard: list[m.Message] = []
         self.lost: list[str] = []
         self.link = ControlLink(union, self.heard.append, answer, self.lost.append)
 
 
-async def answer(question: m.Question) -> m.Value:
+async def answer(question: m.Request) -> m.Value:
     match question:
         case m.Claim(identity="001"):
             return m.Claimed(None)
@@ -62,18 +62,18 @@ def test_questions_are_answered_each_for_itself(caplog: pytest.LogCaptureFixture
         slow = start(child.link.ask(m.AssignDefaultGroup("001")), name="slow")
         assert await child.link.ask(m.Claim("001")) == m.Claimed(None)
         assert await hub.link.ask(m.Release("001")) is True
-        with pytest.raises(ProcessAway, match="no idea"):
+        with pytest.raises(ProcessUnavailable, match="no idea"):
             await child.link.ask(m.MayTake("001"))
-        with pytest.raises(ProcessAway, match="it has a fault"):
+        with pytest.raises(ProcessUnavailable, match="it has a fault"):
             await child.link.ask(m.LookUpAgent("001", None))
         hub.link.send(m.HandOver("why"))
         child.link.send(m.ChildReady(True))
         await until(lambda: hub.heard and child.heard)
         assert (hub.heard, child.heard) == ([m.ChildReady(True)], [m.HandOver("why")])
         await hub.link.end()
-        with pytest.raises(ProcessAway):
+        with pytest.raises(ProcessUnavailable):
             await slow
-        with pytest.raises(ProcessAway):
+        with pytest.raises(ProcessUnavailable):
             await child.link.ask(m.Claim("001"))
         child.link.send(m.ChildReady(False))
         assert child.lost == [""] and child.link.closed.is_set()

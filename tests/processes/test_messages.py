@@ -101,7 +101,7 @@ def test_every_message_has_a_sample() -> None:
     said = {type(sample) for samples in SAMPLES.values() for sample in samples}
     asked = {type(s.question) for samples in SAMPLES.values() for s in samples if isinstance(s, m.AskChild)}
     assert {each for union in SAMPLES for each in get_args(union)} <= said
-    assert set(get_args(m.Question)) == asked
+    assert set(get_args(m.Request)) == asked
 
 
 @pytest.mark.parametrize(

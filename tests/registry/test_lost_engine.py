@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from garrison.coordination.table_id import TableCopy, encode_table_id, read_table_id, renewed
-from garrison.core.errors import EngineAway
+from garrison.core.errors import ClusterUnavailable
 from garrison.registry.keys_view import RegistryView, decode_view, encode_view
 from garrison.registry.model import agent_key
 from garrison.registry.recovery_store import write_back
@@ -46,7 +46,7 @@ def test_a_running_node_keeps_its_agents_when_the_engine_comes_back_empty(tmp_pa
                 assert "run garrison cluster recover" in worker.registry.alarm()
                 assert worker.registry.agents() == agents
                 assert master.registry.agents() == []
-                with pytest.raises(EngineAway, match="garrison cluster recover"):
+                with pytest.raises(ClusterUnavailable, match="garrison cluster recover"):
                     await worker.registry.enroll(order("new"))
         assert worker.home.client_keys.read_text().count("\n") == 6
 
@@ -141,7 +141,7 @@ def test_an_older_copy_of_the_engine_takes_no_agent_and_gives_no_id_twice(tmp_pa
         async with running(again):
             assert "lacks 1 of the 21 agents" in again.registry.alarm()
             assert again.registry.kept() == 21
-            with pytest.raises(EngineAway, match="garrison cluster recover"):
+            with pytest.raises(ClusterUnavailable, match="garrison cluster recover"):
                 await again.registry.enroll(order("new"))
             await write_back(
                 await hub.link("worker").bucket("agents"),

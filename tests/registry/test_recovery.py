@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from garrison.coordination.table_id import TableCopy
-from garrison.core.errors import EngineAway
+from garrison.core.errors import ClusterUnavailable
 from garrison.registry.model import Agent
 from garrison.registry.recovery import plan_recovery
 from garrison.registry.recovery_store import write_back
@@ -89,7 +89,7 @@ def test_an_engine_that_stays_away_is_told(tmp_path: Path) -> None:
         hub.cut("one")
         try:
             await write_back(bucket, FORMER, TableCopy())
-        except EngineAway:
+        except ClusterUnavailable:
             return
         raise AssertionError("nothing was written, and nobody was told")
 

@@ -12,9 +12,9 @@ import pytest
 
 from garrison.config.home import Home
 from garrison.coordination.link import BucketWrite
-from garrison.core.errors import Conflict, EngineAway, FabricError, Refused
+from garrison.core.errors import ClusterUnavailable, Conflict, CoordinationError, Refused
 from garrison.core.tasks import Stop, start
-from garrison.registry.enrollment_store import DuplicateAgent, EnrollOrder
+from garrison.registry.enrollment_store import DuplicateAgent, NewAgent
 from garrison.registry.lookup_store import LOOKUPS_PER_S
 from garrison.registry.model import Agent, NameClaim, encode_claim, name_key
 from garrison.registry.statuses.model import AgentStatus
@@ -55,8 +55,8 @@ async def running(*nodes: Node) -> AsyncIterator[None]:
         await asyncio.gather(*tasks)
 
 
-def order(name: str, **more: object) -> EnrollOrder:
-    return EnrollOrder(name=name, **more)  # type: ignore[arg-type]
+def order(name: str, **more: object) -> NewAgent:
+    return NewAgent(name=name, **more)  # type: ignore[arg-type]
 
 
 def test_an_agent_enrolled_here_is_known_there_and_in_the_key_file(tmp_path: Path) -> None:
@@ -118,7 +118,7 @@ def test_lost_answers_and_cuts_at_every_step_leave_one_agent_a_name(tmp_path: Pa
                     try:
                         await node.registry.enroll(order(name, source=source))
                         break
-                    except (FabricError, Refused):
+                    except (CoordinationError, Refused):
                         hub.lose_answers(node.home.root.name, 0)
                         for each in nodes:
                             await each.clock.advance(31)
@@ -163,7 +163,7 @@ def test_a_failed_lookup_counts_only_for_an_agent_that_may_be_new(tmp_path: Path
             await node.clock.advance(2)
             hub.cut_all()
             for identity, failures in (("001", 0), ("900", 0), ("003", 1)):
-                with pytest.raises(EngineAway):
+                with pytest.raises(ClusterUnavailable):
                     await node.registry.find(identity)
                 assert node.registry.lookup.failures == failures, identity
 
@@ -184,12 +184,12 @@ def test_without_the_engine_known_agents_stay_and_nobody_enrolls(tmp_path: Path)
         await asyncio.wait_for(later.registry.ready(), 60)
         agent = later.registry.agent("001")
         assert agent is not None and agent.groups == ("web",)
-        with pytest.raises(EngineAway):
+        with pytest.raises(ClusterUnavailable):
             await later.registry.find("002")
-        with pytest.raises(EngineAway):
+        with pytest.raises(ClusterUnavailable):
             await later.registry.find_address("10.0.0.2")
         assert later.registry.lookup.failures == 2
-        with pytest.raises(EngineAway):
+        with pytest.raises(ClusterUnavailable):
             await later.registry.enroll(order("db01"))
         assert decode_key_file(later.home.client_keys.read_text()).entries == (agent.entry,)
         stop.set()
@@ -293,7 +293,7 @@ def test_unknown_ids_cost_the_engine_a_bounded_number_of_questions(tmp_path: Pat
                 if number < LOOKUPS_PER_S:
                     assert await node.registry.find(str(number)) is None
                 else:
-                    with pytest.raises(EngineAway, match="looked up in a second"):
+                    with pytest.raises(ClusterUnavailable, match="looked up in a second"):
                         await node.registry.find(str(number))
             assert node.registry.lookup.failures == 0, "a flood of ids does not close the port"
             for text in ("", "abc", "123456789", "-1", "1e3"):
@@ -426,7 +426,7 @@ def test_an_import_goes_on_when_the_engine_answers_again(tmp_path: Path) -> None
                 one.registry.import_keys(f"900 late any {'k' * 64}\n", "client.keys"), name="import"
             )
             await until(is_over)
-            with pytest.raises(EngineAway):
+            with pytest.raises(ClusterUnavailable):
                 await importing
 
     asyncio.run(scene())
@@ -438,7 +438,7 @@ def test_after_a_lost_answer_the_agent_is_there_for_who_asked_and_for_nobody_els
         one, two = Node(hub, tmp_path, "one"), Node(hub, tmp_path, "two")
         async with running(one, two):
             hub.lose_answers("one", 1)
-            with pytest.raises(EngineAway):
+            with pytest.raises(ClusterUnavailable):
                 await one.registry.enroll(order("web01", source="10.0.0.7"))
             with pytest.raises(Refused, match="Duplicate"):
                 await two.registry.enroll(order("web01", source="10.0.0.8"))

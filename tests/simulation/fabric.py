@@ -1,7 +1,7 @@
 """The cluster engine of a simulated world: the double of `tests/support/memory_fabric.py` behind a network that fails.
 
 Every operation is a request that travels to the engine, is carried out there or not, and an answer that travels back or
-not; the node waits OPERATION_TIMEOUT_S for it and then raises `EngineAway`, whatever became of the request. So a write
+not; the node waits OPERATION_TIMEOUT_S for it and then raises `ClusterUnavailable`, whatever became of the request. So a write
 may be carried out long after its writer gave up. Requests of one node arrive in their order.
 
     network.split({"m1"}, {"m2", "m3"})    m1 has no majority: its operations fail, its reads may be stale
@@ -37,7 +37,14 @@ from garrison.coordination.link import (
 from garrison.coordination.session import OPERATION_TIMEOUT_S
 from garrison.coordination.transfer import Transfers
 from garrison.core.clock import SystemClock
-from garrison.core.errors import EngineAway, FabricError, KeyTaken, NodeAway, Refused, WrongRevision
+from garrison.core.errors import (
+    ClusterUnavailable,
+    CoordinationError,
+    KeyTaken,
+    NodeUnavailable,
+    Refused,
+    WrongRevision,
+)
 from garrison.core.tasks import Stop
 from tests.simulation.loop import Owner, SimLoop
 from tests.support.memory_fabric import _check_size, _matches, _remove, _Table, _watched, check_together
@@ -178,7 +185,7 @@ class SimLink:
         hub = self.hub
         if not self.is_connected():
             await asyncio.sleep(0.001)
-            raise EngineAway(f"{self.node_name} reaches no member of the cluster engine")
+            raise ClusterUnavailable(f"{self.node_name} reaches no member of the cluster engine")
         answer: asyncio.Future[T] = hub.loop.create_future()
         if not hub.network.is_lost():
             self._last_arrival = max(self._last_arrival, hub.loop.time() + hub.network.delay_s())
@@ -194,11 +201,11 @@ class SimLink:
     ) -> None:
         hub = self.hub
         result: Any = None
-        error: FabricError | None = None
+        error: CoordinationError | None = None
         if hub.has_majority(self.node_name):
             try:
                 result = work()
-            except FabricError as raised:
+            except CoordinationError as raised:
                 error = raised
         else:
             is_stale, result = stale() if stale is not None else (False, None)
@@ -209,7 +216,7 @@ class SimLink:
                 hub.network.delay_s(), self._deliver, answer, result, error, context=self.owner.context
             )
 
-    def _deliver(self, answer: asyncio.Future[Any], result: Any, error: FabricError | None) -> None:
+    def _deliver(self, answer: asyncio.Future[Any], result: Any, error: CoordinationError | None) -> None:
         if answer.done() or not self.is_connected():
             return
         if error is not None:
@@ -250,7 +257,7 @@ class SimLink:
 
     async def publish(self, subject: str, data: bytes) -> None:
         if not self.is_connected():
-            raise EngineAway(f"{self.node_name} reaches no member of the cluster engine")
+            raise ClusterUnavailable(f"{self.node_name} reaches no member of the cluster engine")
         await asyncio.sleep(0)
         for link in self.hub.links.values():
             if self.hub.network.reaches(self.node_name, link.node_name) and not self.hub.network.is_lost():
@@ -285,12 +292,12 @@ class SimLink:
         hub = self.hub
         if not self.is_connected():
             await asyncio.sleep(0.001)
-            raise EngineAway(f"{self.node_name} reaches no member of the cluster engine")
+            raise ClusterUnavailable(f"{self.node_name} reaches no member of the cluster engine")
         answer: asyncio.Future[bytes] = hub.loop.create_future()
         there = hub.links.get(node)
         if there is None or there.owner.is_dead:
             await asyncio.sleep(hub.network.delay_s())
-            raise NodeAway(f"node {node} does not answer")
+            raise NodeUnavailable(f"node {node} does not answer")
         if hub.network.reaches(self.node_name, node) and not hub.network.is_lost():
             hub.loop.call_later(
                 hub.network.delay_s(), there._asked, self, command, data, answer, context=there.owner.context
@@ -314,7 +321,7 @@ class SimLink:
         except Refused as refusal:
             error = refusal
         except Exception as failure:  # noqa: BLE001  as the real link: the caller hears of it, this node goes on
-            error = FabricError(f"the other node failed to answer: {failure!r}")
+            error = CoordinationError(f"the other node failed to answer: {failure!r}")
         network = self.hub.network
         if network.reaches(self.node_name, asker.node_name) and not network.is_lost():
             self.hub.loop.call_later(
@@ -325,7 +332,7 @@ class SimLink:
         """Return no streams, because the simulated engine has no replicas that could lag."""
         return await self.submit(tuple)
 
-    async def lead_elsewhere(self, bucket: str) -> None:
+    async def transfer_leadership(self, bucket: str) -> None:
         await asyncio.sleep(0)
 
     def serve(self, command: str, answer: Answer) -> None:
@@ -342,7 +349,7 @@ class SimBucket:
 
     def _check(self, key: str, value: bytes = b"") -> None:
         if not 0 < len(key.encode()) <= MAX_KEY_BYTES:
-            raise FabricError("the key is empty or too long")
+            raise CoordinationError("the key is empty or too long")
         _check_size(value)
 
     def _write(self, key: str, value: bytes) -> int:
@@ -440,7 +447,7 @@ class SimBucket:
                         try:
                             if not await begins():
                                 return
-                        except EngineAway:
+                        except ClusterUnavailable:
                             continue
                     watch.is_new = False
                     await asyncio.sleep(self._link.hub.network.delay_s())
@@ -502,7 +509,7 @@ class SimFiles:
 
     async def put(self, content: bytes) -> str:
         if len(content) > MAX_FILE_BYTES:
-            raise FabricError("the file is too long")
+            raise CoordinationError("the file is too long")
         digest = hashlib.sha256(content).hexdigest()
         await self._link.submit(lambda: self._link.hub.contents.__setitem__(digest, bytes(content)))
         return digest
@@ -510,7 +517,7 @@ class SimFiles:
     async def get(self, digest: str) -> bytes:
         content = await self._link.submit(lambda: self._link.hub.contents.get(digest))
         if content is None:
-            raise FabricError("no file with that digest")
+            raise CoordinationError("no file with that digest")
         return content
 
     async def delete(self, digest: str) -> None:
@@ -534,12 +541,12 @@ async def _first(event: asyncio.Event, stop: Stop) -> None:
 
 def _give_up(answer: asyncio.Future[Any]) -> None:
     if not answer.done():
-        answer.set_exception(EngineAway("no answer in time"))
+        answer.set_exception(ClusterUnavailable("no answer in time"))
 
 
 def _give_up_call(answer: asyncio.Future[Any], node: str, command: str) -> None:
     if not answer.done():
-        answer.set_exception(NodeAway(f"node {node} did not answer {command} in time"))
+        answer.set_exception(NodeUnavailable(f"node {node} did not answer {command} in time"))
 
 
 def _answer(answer: asyncio.Future[bytes], result: bytes, error: Exception | None) -> None:

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True)
-class Fault:
+class Diagnostic:
     """One fault with its description."""
 
     text: str
@@ -28,27 +28,27 @@ def _node(world: World) -> str:
     return world.random.choice(list(world.hosts))
 
 
-def kill_process(world: World) -> Fault:
+def kill_process(world: World) -> Diagnostic:
     chosen: list[str] = []
 
     def begin() -> None:
         chosen.append(_node(world))
         world.kill(chosen[0])
 
-    return Fault("kill -9 of a node", begin, lambda: world.start(chosen[0]) if chosen else None)
+    return Diagnostic("kill -9 of a node", begin, lambda: world.start(chosen[0]) if chosen else None)
 
 
-def lose_host(world: World) -> Fault:
+def lose_host(world: World) -> Diagnostic:
     chosen: list[str] = []
 
     def begin() -> None:
         chosen.append(_node(world))
         world.kill(chosen[0], with_engine=True, is_silent=True)
 
-    return Fault("a node's host is gone", begin, lambda: world.start(chosen[0]) if chosen else None)
+    return Diagnostic("a node's host is gone", begin, lambda: world.start(chosen[0]) if chosen else None)
 
 
-def kill_in_step(world: World) -> Fault:
+def kill_in_step(world: World) -> Diagnostic:
     """Kill a node after a random number of steps."""
     chosen: list[str] = []
 
@@ -58,10 +58,12 @@ def kill_in_step(world: World) -> Fault:
             chosen.append(node.node_name)
             node.owner.steps_left = int(10 ** world.random.uniform(0.0, 3.3))
 
-    return Fault("kill -9 in the middle of a step", begin, lambda: world.start(chosen[0]) if chosen else None)
+    return Diagnostic(
+        "kill -9 in the middle of a step", begin, lambda: world.start(chosen[0]) if chosen else None
+    )
 
 
-def stop_engine(world: World) -> Fault:
+def stop_engine(world: World) -> Diagnostic:
     name = world.random.choice(world.hub.members)
 
     def begin() -> None:
@@ -73,10 +75,10 @@ def stop_engine(world: World) -> Fault:
             world.hub.up.add(name)
             world.hub.changed()
 
-    return Fault(f"the engine of {name} is down", begin, end)
+    return Diagnostic(f"the engine of {name} is down", begin, end)
 
 
-def stop_all_engines(world: World) -> Fault:
+def stop_all_engines(world: World) -> Diagnostic:
     def begin() -> None:
         world.hub.up.clear()
         world.hub.changed()
@@ -85,10 +87,10 @@ def stop_all_engines(world: World) -> Fault:
         world.hub.up.update(name for name in world.hub.members if world.node(name) is not None)
         world.hub.changed()
 
-    return Fault("all engines are down", begin, end)
+    return Diagnostic("all engines are down", begin, end)
 
 
-def freeze(world: World) -> Fault:
+def freeze(world: World) -> Diagnostic:
     frozen: list[object] = []
 
     def begin() -> None:
@@ -101,10 +103,10 @@ def freeze(world: World) -> Fault:
         for owner in frozen:
             world.loop.thaw(owner)  # type: ignore[arg-type]
 
-    return Fault("SIGSTOP of a node", begin, end)
+    return Diagnostic("SIGSTOP of a node", begin, end)
 
 
-def split(world: World) -> Fault:
+def split(world: World) -> Diagnostic:
     def begin() -> None:
         hosts = list(world.hosts)
         alone = {_node(world)}
@@ -120,10 +122,10 @@ def split(world: World) -> Fault:
         world.network.heal()
         world.hub.changed()
 
-    return Fault("the network is split", begin, end)
+    return Diagnostic("the network is split", begin, end)
 
 
-def flap(world: World) -> Fault:
+def flap(world: World) -> Diagnostic:
     """A link that fails and recovers repeatedly."""
     name = _node(world)
     is_on: list[bool] = []
@@ -143,38 +145,38 @@ def flap(world: World) -> Fault:
         is_on.append(True)
         toggle(9)
 
-    return Fault(f"the link of {name} flaps", begin, is_on.clear)
+    return Diagnostic(f"the link of {name} flaps", begin, is_on.clear)
 
 
-def lossy(world: World) -> Fault:
+def lossy(world: World) -> Diagnostic:
     share = world.random.choice((0.05, 0.2, 0.5))
 
     def set_(value: float) -> None:
         world.network.loss = value
 
-    return Fault(f"{share:.0%} of the messages are lost", lambda: set_(share), lambda: set_(0.0))
+    return Diagnostic(f"{share:.0%} of the messages are lost", lambda: set_(share), lambda: set_(0.0))
 
 
-def slow(world: World) -> Fault:
+def slow(world: World) -> Diagnostic:
     max_s = world.random.choice((0.2, 1.0, 3.0))
 
     def set_(value: float) -> None:
         world.network.max_delay_s = value
 
-    return Fault(f"messages take up to {max_s} s", lambda: set_(max_s), lambda: set_(0.004))
+    return Diagnostic(f"messages take up to {max_s} s", lambda: set_(max_s), lambda: set_(0.004))
 
 
-def clock_jump(world: World) -> Fault:
+def clock_jump(world: World) -> Diagnostic:
     name = world.random.choice(list(world.hosts))
     by_s = world.random.choice((-3600.0, -90.0, 90.0, 3600.0))
 
     def begin() -> None:
         world.hosts[name].clock.skew_s += by_s
 
-    return Fault(f"the wall clock of {name} jumps by {by_s:g} s", begin, lambda: None)
+    return Diagnostic(f"the wall clock of {name} jumps by {by_s:g} s", begin, lambda: None)
 
 
-def restart(world: World) -> Fault:
+def restart(world: World) -> Diagnostic:
     chosen: list[str] = []
 
     def begin() -> None:
@@ -188,10 +190,10 @@ def restart(world: World) -> Fault:
             world.kill(name)
             world.start(name)
 
-    return Fault("a node is restarted", begin, end)
+    return Diagnostic("a node is restarted", begin, end)
 
 
-FAULTS: dict[str, Callable[[World], Fault]] = {
+FAULTS: dict[str, Callable[[World], Diagnostic]] = {
     "kill": kill_process,
     "host": lose_host,
     "step": kill_in_step,

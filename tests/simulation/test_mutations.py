@@ -12,7 +12,7 @@ from garrison.cluster.balance import service as balance_serve
 from garrison.cluster.drain import service as drain_serve
 from garrison.coordination.lease import KEY, Lease
 from garrison.coordination.link import Bucket, BucketWrite
-from garrison.core.errors import EngineAway
+from garrison.core.errors import ClusterUnavailable
 from garrison.node.agent_coordinator import AgentCoordinator
 from garrison.registry import model
 from garrison.registry.model import Agent
@@ -97,7 +97,7 @@ class HastyRecordStore(RecordStore):
     async def add(self, agent: Agent, source: str) -> tuple[Agent, int]:
         try:
             return await super().add(agent, source)
-        except EngineAway:
+        except ClusterUnavailable:
             return agent, 0
 
 

@@ -28,14 +28,14 @@ from garrison.config.model import (
     RemoteConfig,
 )
 from garrison.core.errors import GarrisonError
-from garrison.registry.enrollment_store import EnrollOrder
+from garrison.registry.enrollment_store import NewAgent
 from garrison.registry.model import Agent
 from tests.simulation import checks
 from tests.simulation.agents import AgentSide, ModelAgent
 from tests.simulation.checks import Ledger, Violation
 from tests.simulation.clocks import SimClock
 from tests.simulation.fabric import Network, SimHub
-from tests.simulation.faults import FAULTS, Fault
+from tests.simulation.faults import FAULTS, Diagnostic
 from tests.simulation.host import NodeClasses, SimNode
 from tests.simulation.loop import Owner, SimLoop, Stuck
 from tests.simulation.pipes import End, Wire
@@ -282,7 +282,7 @@ class World:
         if not self.network.reaches(name, server):
             return None
         # Replacement of an agent by a newcomer goes by wall clocks, as documented; it is not what is looked at here.
-        order = EnrollOrder(name=name, source=source, force=ForceConfig(enabled=False))
+        order = NewAgent(name=name, source=source, force=ForceConfig(enabled=False))
         outcome = await self.at_node(server, lambda node: node.registry.enroll(order))
         if not isinstance(outcome, Agent) or not self.network.reaches(name, server):
             self.say(f"{name} from {source} is not enrolled at {server}: {outcome}")
@@ -349,7 +349,7 @@ class World:
     def _start_agent(self, agent: ModelAgent) -> None:
         self.loop.spawn(agent.owner, agent.run(), name=agent.name)
 
-    def _schedule(self, fault: Fault) -> list[tuple[float, Callable[[], Any]]]:
+    def _schedule(self, fault: Diagnostic) -> list[tuple[float, Callable[[], Any]]]:
         begin = self.now() + self.random.random() * self.plan.trouble_s
         end = begin + self.random.random() * min(20.0, self.now() + self.plan.trouble_s - begin + 1.0)
 

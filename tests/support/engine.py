@@ -25,7 +25,7 @@ from garrison.coordination.identity.certificates import (
     write_identity,
 )
 from garrison.coordination.nats.conf import EngineSettings, replicas
-from garrison.coordination.nats.server import Engine
+from garrison.coordination.nats.server import NatsServer
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.tasks import Stop, start
@@ -43,7 +43,7 @@ class Member:
 
     settings: EngineSettings
     files: IdentityFiles
-    engine: Engine
+    engine: NatsServer
     stop: Stop
     task: asyncio.Task[None]
 
@@ -53,7 +53,7 @@ class Member:
 
     def begin(self) -> None:
         self.stop = Stop()
-        self.engine = Engine(self.settings, self.files, clock=SystemClock(), entropy=SystemEntropy())
+        self.engine = NatsServer(self.settings, self.files, clock=SystemClock(), entropy=SystemEntropy())
         self.task = start(self.engine.run(self.stop), name=self.settings.node_name)
 
 
@@ -84,7 +84,7 @@ async def engines(folder: Path, count: int = 1) -> AsyncIterator[list[Member]]:
             log_path=folder / f"n{number}" / "engine.log",
         )
         files = identity(settings.tls_folder, settings.node_name, [address])
-        engine = Engine(settings, files, clock=SystemClock(), entropy=SystemEntropy())
+        engine = NatsServer(settings, files, clock=SystemClock(), entropy=SystemEntropy())
         stop = Stop()
         members.append(
             Member(settings, files, engine, stop, start(engine.run(stop), name=settings.node_name))

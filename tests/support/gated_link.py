@@ -8,7 +8,7 @@ from garrison.coordination.gateway import message as messages
 from garrison.coordination.gateway.client import GatewayBucket
 from garrison.coordination.gateway.server import Gateway
 from garrison.coordination.link import Answer, Bucket
-from garrison.core.rpc import TABLE, A, Question, answer_type, encode
+from garrison.core.rpc import TABLE, A, Request, answer_type, encode
 from garrison.core.tasks import Stop, pause
 from tests.support.memory_fabric import Hub
 
@@ -29,7 +29,7 @@ class GatedLink:
     async def bucket(self, name: str, *, ttl_s: float | None = None) -> Bucket:
         return GatewayBucket(self, name)  # type: ignore[arg-type]
 
-    async def ask(self, question: Question[A], gateway: str = "") -> A:
+    async def ask(self, question: Request[A], gateway: str = "") -> A:
         answer = await self._gateway.answer(self.node_name, TABLE[type(question)].name, encode(question))
         return messages.decode_answer(answer, answer_type(question))
 

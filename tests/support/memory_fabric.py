@@ -2,9 +2,9 @@
 
     hub = Hub(clock)
     link = hub.link("master")        # a garrison.coordination.link.ClusterLink
-    hub.cut("master")                # its operations raise EngineAway; is_connected() is False
+    hub.cut("master")                # its operations raise ClusterUnavailable; is_connected() is False
     hub.heal("master")               # its watches deliver everything again, then CaughtUp
-    hub.lose_answers("master", 1)    # the next write is carried out, and raises EngineAway all the same
+    hub.lose_answers("master", 1)    # the next write is carried out, and raises ClusterUnavailable all the same
     hub.cut_all() / hub.heal_all()   # the engine is down / back
     hub.lose_data()                  # it was down, and is back without its data
 
@@ -39,11 +39,11 @@ from garrison.coordination.link import (
 from garrison.coordination.transfer import Transfers
 from garrison.core.clock import Clock, SystemClock
 from garrison.core.errors import (
+    ClusterUnavailable,
     Conflict,
-    EngineAway,
-    FabricError,
+    CoordinationError,
     KeyTaken,
-    NodeAway,
+    NodeUnavailable,
     Refused,
     WrongRevision,
 )
@@ -151,7 +151,7 @@ class Hub:
         self.heal_all()
 
     def lose_answers(self, node_name: str, count: int) -> None:
-        """The next `count` writes of `node_name` are carried out but raise `EngineAway`."""
+        """The next `count` writes of `node_name` are carried out but raise `ClusterUnavailable`."""
         self._nodes[node_name].answers_to_lose = count
 
     def node(self, node_name: str) -> _Node | None:
@@ -200,10 +200,10 @@ def _watched(table: _Table) -> list[BucketEntry]:
 
 
 def check_together(writes: Sequence[BucketWrite], entries: Mapping[str, BucketEntry]) -> None:
-    """Raise `Conflict` for a failed precondition, and `FabricError` for writes that a real engine refuses."""
+    """Raise `Conflict` for a failed precondition, and `CoordinationError` for writes that a real engine refuses."""
     keys = {write.key for write in writes}
     if len(keys) < len(writes) or not 0 < len(writes) <= MAX_TOGETHER:
-        raise FabricError(f"{len(writes)} keys cannot be written together")
+        raise CoordinationError(f"{len(writes)} keys cannot be written together")
     wrong = {write.key for write in writes if _revision(entries.get(write.key)) != write.revision}
     if wrong:
         raise Conflict(frozenset(wrong))
@@ -234,7 +234,7 @@ class MemoryLink:
         """Yields once, as a real operation would, and raises while the node is cut off."""
         await asyncio.sleep(0)
         if self._node.is_cut:
-            raise EngineAway(f"{self.node_name} reaches no member of the cluster engine")
+            raise ClusterUnavailable(f"{self.node_name} reaches no member of the cluster engine")
         self.hub.expire()
 
     def written(self) -> None:
@@ -242,7 +242,7 @@ class MemoryLink:
         self.hub.bell.ring()
         if self._node.answers_to_lose:
             self._node.answers_to_lose -= 1
-            raise EngineAway("the answer was lost")
+            raise ClusterUnavailable("the answer was lost")
 
     @property
     def refused_calls(self) -> int:
@@ -301,7 +301,7 @@ class MemoryLink:
         await self.reach()
         there = self.hub.node(node)
         if there is None or there.is_cut:
-            raise NodeAway(f"node {node} does not answer")
+            raise NodeUnavailable(f"node {node} does not answer")
         if command not in there.answers:
             there.refused_calls += 1
             raise Refused(f"Unknown command: {command}")
@@ -310,7 +310,7 @@ class MemoryLink:
         try:
             await asyncio.wait({asking, timing}, return_when=asyncio.FIRST_COMPLETED)
             if not asking.done():
-                raise NodeAway(f"node {node} did not answer {command} within {timeout_s} s")
+                raise NodeUnavailable(f"node {node} did not answer {command} within {timeout_s} s")
             answer: bytes = asking.result()
             return answer
         finally:
@@ -318,7 +318,7 @@ class MemoryLink:
                 task.cancel()
             await asyncio.gather(asking, timing, return_exceptions=True)
 
-    async def lead_elsewhere(self, bucket: str) -> None:
+    async def transfer_leadership(self, bucket: str) -> None:
         await self.reach()
 
     def serve(self, command: str, answer: Answer) -> None:
@@ -331,7 +331,7 @@ async def _ask(answer: Answer, data: bytes) -> bytes:
     except (asyncio.CancelledError, Refused):
         raise
     except Exception as error:
-        raise FabricError("the other node failed to answer") from error
+        raise CoordinationError("the other node failed to answer") from error
 
 
 class MemoryBucket:
@@ -348,7 +348,7 @@ class MemoryBucket:
 
     async def _reach(self, key: str, value: bytes = b"") -> None:
         if not 0 < len(key.encode()) <= MAX_KEY_BYTES:
-            raise FabricError("the key is empty or too long")
+            raise CoordinationError("the key is empty or too long")
         _check_size(value)
         await self._link.reach()
 
@@ -414,7 +414,7 @@ class MemoryBucket:
                     try:
                         if not await begins():
                             return
-                    except EngineAway:
+                    except ClusterUnavailable:
                         continue
                 cuts, position = node.cuts, len(table.log)
                 present = sorted(_watched(table), key=lambda entry: entry.revision)
@@ -447,7 +447,7 @@ class MemoryFiles:
 
     async def put(self, content: bytes) -> str:
         if len(content) > MAX_FILE_BYTES:
-            raise FabricError("the file is too long")
+            raise CoordinationError("the file is too long")
         await self._link.reach()
         digest = hashlib.sha256(content).hexdigest()
         self._contents[digest] = bytes(content)
@@ -457,7 +457,7 @@ class MemoryFiles:
     async def get(self, digest: str) -> bytes:
         await self._link.reach()
         if digest not in self._contents:
-            raise FabricError(f"no file with digest {digest[:64]}")
+            raise CoordinationError(f"no file with digest {digest[:64]}")
         return self._contents[digest]
 
     async def delete(self, digest: str) -> None:
@@ -468,7 +468,7 @@ class MemoryFiles:
 
 def _check_size(data: bytes) -> None:
     if len(data) > MAX_VALUE_BYTES:
-        raise FabricError(f"{len(data)} bytes are more than {MAX_VALUE_BYTES}")
+        raise CoordinationError(f"{len(data)} bytes are more than {MAX_VALUE_BYTES}")
 
 
 def _matches(pattern: str, subject: str) -> bool:

@@ -10,15 +10,15 @@ from msgspec import UNSET, UnsetType, inspect
 
 from garrison.coordination.dispatcher import Dispatcher
 from garrison.core.clock import SystemClock
-from garrison.core.rpc import TABLE, Question, Via, convert, plain, read_question
+from garrison.core.rpc import TABLE, Request, Via, convert, decode_request, plain
 
 
-def kind_named(name: str, via: Via = Via.SOCKET) -> type[Question[Any]]:
+def kind_named(name: str, via: Via = Via.SOCKET) -> type[Request[Any]]:
     (kind,) = (kind for kind, each in TABLE.items() if each.name == name and via in each.via)
     return kind
 
 
-def arguments_of(question: Question[Any]) -> dict[str, Any]:
+def arguments_of(question: Request[Any]) -> dict[str, Any]:
     """The plain members of a question that are set, without the account."""
     return {
         name: value
@@ -29,7 +29,7 @@ def arguments_of(question: Question[Any]) -> dict[str, Any]:
 
 async def command(dispatcher: Dispatcher, name: str, given: Mapping[str, Any], who: str = "?") -> Any:
     """The plain answer that a tool on the dispatcher's node gets."""
-    return plain(await dispatcher.run(read_question(dict(given), kind_named(name)), who))
+    return plain(await dispatcher.run(decode_request(dict(given), kind_named(name)), who))
 
 
 def dependencies(link: Any, lease: Any = None, **parts: Any) -> Any:

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from garrison.cluster.control.client import NotRunning
-from garrison.core.errors import EngineAway, GarrisonError, NodeAway, Refused
+from garrison.core.errors import ClusterUnavailable, GarrisonError, NodeUnavailable, Refused
 
 NOT_REACHED, NO_ANSWER, NO_MASTER = 3018, 3021, 3023
 """Temporary failures: a node is unreachable or busy, a table has no leader, or the cluster has no master."""
@@ -40,7 +40,7 @@ def passes(error: GarrisonError) -> bool:
     """Return True for a temporary failure: an election, a missing master, or a node that is busy or starting."""
     if isinstance(error, Refused):
         return error.code in (NOT_REACHED, NO_ANSWER, NO_MASTER)
-    return isinstance(error, EngineAway | NodeAway | NotRunning)
+    return isinstance(error, ClusterUnavailable | NodeUnavailable | NotRunning)
 
 
 async def _look(condition: Callable[[], Any | Awaitable[Any]]) -> tuple[Any, GarrisonError | None]:

@@ -20,7 +20,7 @@ from garrison.vulnerabilities.findings.messages import (
     FindingContext,
     ReportRequest,
 )
-from garrison.vulnerabilities.findings.process import FindingEngine
+from garrison.vulnerabilities.findings.process import FindingScanner
 from garrison.vulnerabilities.folder_store import DECISIONS, VulnerabilityFolder
 from garrison.vulnerabilities.rpc import FindingFilter, PublishedFeed
 from tests.hosts.lab import START, HostLab
@@ -85,7 +85,7 @@ class FindingLab(HostLab):
 
     def __init__(self, root: Path) -> None:
         super().__init__(root)
-        self.root, self.engine, self.cursor = root, FindingEngine(root), AlertCursor()
+        self.root, self.engine, self.cursor = root, FindingScanner(root), AlertCursor()
 
     def use(self, path: Path, at: datetime = START) -> None:
         feed = FeedFile(path)
@@ -114,7 +114,7 @@ class FindingLab(HostLab):
         """(agent, CVE, status) since the last call. Each step has a new engine, as after a change of the master."""
         events = []
         for _ in range(100):
-            found = FindingEngine(self.root).answer(EventRequest(self.context, self.cursor))
+            found = FindingScanner(self.root).answer(EventRequest(self.context, self.cursor))
             events += [(agent, json.loads(text)["vulnerability"]) for agent, text in found.events]
             self.cursor = found.cursor
             if not self.cursor.target:

@@ -10,7 +10,7 @@ from typing import Any
 from msgspec.structs import asdict
 
 from garrison.core.rpc import TABLE, convert, plain
-from garrison.vulnerabilities.rpc import FindingFilter, FindingQuestion
+from garrison.vulnerabilities.rpc import FindingFilter, FindingQuery
 from tests.api.lab import furnish
 from tests.support.api.node import api_node
 from tests.vulnerabilities.lab import A, B, FindingLab, deb, make_feed
@@ -25,7 +25,7 @@ async def play(lab: FindingLab) -> None:
     async with api_node(lab.root) as node:
         furnish(node)
         node.cluster.answers |= {
-            TABLE[kind].name: partial(answer, kind) for kind in FindingQuestion.__subclasses__()
+            TABLE[kind].name: partial(answer, kind) for kind in FindingQuery.__subclasses__()
         }
         node.cluster.answers["decisions"] = [{"cve": A, "kind": "false", "reason": "x", "agent": "002"}]
         token = await node.user_with(

@@ -12,12 +12,12 @@ from garrison.config.agent_conf import AgentIdentity, InvalidAgentConf
 from garrison.config.home import Home
 from garrison.config.model import AgentConfig
 from garrison.config.reader import load_agent
-from garrison.core.errors import Fault
+from garrison.core.errors import Diagnostic
 
 
 def load_config(
     root: Path, name: str, uname: str, *, strict: bool = False
-) -> tuple[AgentConfig, tuple[Fault, ...]]:
+) -> tuple[AgentConfig, tuple[Diagnostic, ...]]:
     """The configuration and its warnings. Raises `ConfigError` for errors in `ossec.conf`.
 
     An `agent.conf` with errors is ignored and reported, or raised as `InvalidAgentConf` when `strict`.

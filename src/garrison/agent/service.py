@@ -125,7 +125,7 @@ class AgentRun:
             await asyncio.wait({collector})
             if stop.is_set():
                 self._log.info("(1225): SIGNAL [(15)-(Terminated)] Received. Exit Cleaning...")
-            await self._driver.say_goodbye()
+            await self._driver.close_gracefully()
         finally:
             await self._clean_up()
         return self._outcome

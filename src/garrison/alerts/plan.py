@@ -13,7 +13,7 @@ from garrison.alerts.rotation import (
     OutputStream,
     Rotation,
 )
-from garrison.config.model import JournalMode, ManagerConfig
+from garrison.config.model import ManagerConfig, WalMode
 
 MiB = 1 << 20
 NO_ROTATION = Rotation()
@@ -68,7 +68,7 @@ def sink_plan(config: ManagerConfig) -> SinkPlan:
     wanted, internal = config.global_, config.internal
     return SinkPlan(
         spool=config.history.keeps_events,
-        syncs_each_flush=internal.garrison_event_journal == JournalMode.SYNCED,
+        syncs_each_flush=internal.garrison_event_journal == WalMode.SYNCED,
         alerts_json=wanted.jsonout_output,
         alerts_text=wanted.alerts_log,
         custom_layout=wanted.custom_alert_output.encode() if wanted.custom_alert_output else None,

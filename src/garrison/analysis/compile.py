@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from garrison.analysis.decoders.tree import ForestBuilder, all_nodes, decoder_names
-from garrison.analysis.fault_report import FaultReport
+from garrison.analysis.fault_report import DiagnosticReport
 from garrison.analysis.parsed_files import ParsedFiles
 from garrison.analysis.patterns.prefilter import Prefilter, RequiredTexts, TextSet
 from garrison.analysis.program import DecoderNode, Fallback, Program, Rule
@@ -20,7 +20,7 @@ from garrison.analysis.sigma.exceptions import SigmaExceptions
 from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.analysis.source import Source, SourceFile
 from garrison.analysis.starter import ROOT_IDS, is_starter, moved_ids
-from garrison.core.errors import Fault, RuleError
+from garrison.core.errors import Diagnostic, RuleError
 
 _ANY_DECODER = re.compile(rb"""<decoder\b[^>]*?\bname=["']([^"'<>]+)["']""", re.IGNORECASE)
 """Finds the decoders of a broken file, so that rules that name them cause no second error."""
@@ -32,7 +32,7 @@ def compile_program(source: Source, *, filters: bool = True, parsed: ParsedFiles
     `filters` False builds no prefilter; the verdicts are the same. `parsed` caches files of earlier compilations.
     """
     parsed = parsed or ParsedFiles(max_bytes=0)
-    faults: list[Fault] = list(source.faults)
+    faults: list[Diagnostic] = list(source.faults)
     forests, missing = _link_decoders(source, parsed, faults)
     names = decoder_names(forests.joined().roots())
     lists = {name: cdb.read_list(text) for name, text in source.lists.items()}
@@ -90,7 +90,7 @@ def _starter_first(files: Iterable[SourceFile]) -> list[SourceFile]:
 
 
 def _link_decoders(
-    source: Source, parsed: ParsedFiles, faults: list[Fault]
+    source: Source, parsed: ParsedFiles, faults: list[Diagnostic]
 ) -> tuple[ForestBuilder, set[bytes]]:
     """Return the linked decoders, and the names of those in broken files."""
     forests, missing = ForestBuilder(), set[bytes]()
@@ -113,7 +113,7 @@ class _RuleOrder:
     `is_apart` is True if the site has root rules of its own, as the stock ruleset has.
     """
 
-    def __init__(self, files: list[tuple[list[RuleText], FaultReport]]) -> None:
+    def __init__(self, files: list[tuple[list[RuleText], DiagnosticReport]]) -> None:
         self._files = files
         starter_ids = [rule.id for rules, report in files if is_starter(report.path) for rule in rules]
         defined = [
@@ -127,7 +127,7 @@ class _RuleOrder:
         self.is_apart = bool(self._site_roots)
         self.moved_ids = moved_ids(starter_ids, {rule.id for rule, _ in defined})
 
-    def rules(self, tree: TreeBuilder) -> Iterator[tuple[RuleText, FaultReport]]:
+    def rules(self, tree: TreeBuilder) -> Iterator[tuple[RuleText, DiagnosticReport]]:
         """Yield the site's roots, the starter rules under their present ids, and then the site's other rules."""
         yield from self._site_roots.items()
         root_ids = {root.id for root in self._site_roots}

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, PCRE2
 from garrison.analysis.syntax import RuleElementNode, Spot
-from garrison.core.errors import Fault
+from garrison.core.errors import Diagnostic
 from garrison.core.log import printable
 
 CATEGORIES = ("firewall", "ids", "syslog", "web-log", "squid", "windows", "host-information", "ossec")
@@ -14,7 +14,7 @@ LANGUAGES = (OSMATCH, OSREGEX, PCRE2)
 
 
 @dataclass(slots=True)
-class FaultReport:
+class DiagnosticReport:
     """The faults of one file, in the order of discovery.
 
     `about` names the element in work, for example `rule 100001`; it may be empty. `broken` holds the ids of unusable
@@ -22,7 +22,7 @@ class FaultReport:
     """
 
     path: str
-    faults: list[Fault] = field(default_factory=list)
+    faults: list[Diagnostic] = field(default_factory=list)
     about: str = ""
     broken: set[int] = field(default_factory=set)
 
@@ -44,7 +44,7 @@ class FaultReport:
         return any(not fault.is_warning for fault in self.faults)
 
     @property
-    def in_order(self) -> list[Fault]:
+    def in_order(self) -> list[Diagnostic]:
         """The faults sorted by line."""
         return sorted(self.faults, key=lambda fault: fault.line)
 
@@ -54,7 +54,7 @@ class FaultReport:
         spot = place if isinstance(place, Spot) else Spot(place)
         about = f"{self.about}: " if self.about else ""
         self.faults.append(
-            Fault(
+            Diagnostic(
                 path=self.path,
                 line=spot.line,
                 column=spot.column,
@@ -71,7 +71,9 @@ def shown(text: bytes | str) -> str:
     return printable(text, 80)
 
 
-def language_of(element: RuleElementNode, default: str, allowed: tuple[str, ...], report: FaultReport) -> str:
+def language_of(
+    element: RuleElementNode, default: str, allowed: tuple[str, ...], report: DiagnosticReport
+) -> str:
     """Return the pattern language that attribute `type` selects."""
     value = element.attribute("type")
     if value is None:

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from garrison.analysis.decoders.file import DecoderText, read_decoder_file
-from garrison.analysis.fault_report import FaultReport
+from garrison.analysis.fault_report import DiagnosticReport
 from garrison.analysis.rules.file import read_rule_file
 from garrison.analysis.rules.text import RuleText
 from garrison.analysis.sigma.compile import compile_sigma
@@ -30,14 +30,14 @@ class ParsedFiles:
     def __init__(self, max_bytes: int = MAX_BYTES) -> None:
         self._max_bytes = max_bytes
         self._bytes = 0
-        self._kept: OrderedDict[tuple[str, SourceFile], tuple[Any, FaultReport]] = OrderedDict()
+        self._kept: OrderedDict[tuple[str, SourceFile], tuple[Any, DiagnosticReport]] = OrderedDict()
         self._sigma: tuple[object, SigmaProgram] = (None, SigmaProgram())
 
-    def decoders(self, file: SourceFile) -> tuple[list[DecoderText], FaultReport]:
+    def decoders(self, file: SourceFile) -> tuple[list[DecoderText], DiagnosticReport]:
         """Return the decoders and the faults of a file."""
         found = self._get("decoders", file)
         if found is None:
-            report = FaultReport(file.path)
+            report = DiagnosticReport(file.path)
             found = self._keep("decoders", file, read_decoder_file(file.text, report), report)
         texts: list[DecoderText] = found[0]
         copies = [
@@ -46,11 +46,11 @@ class ParsedFiles:
         ]
         return copies, _copied(found[1])
 
-    def rules(self, file: SourceFile) -> tuple[list[RuleText], FaultReport]:
+    def rules(self, file: SourceFile) -> tuple[list[RuleText], DiagnosticReport]:
         """Return the rules and the faults of a file."""
         found = self._get("rules", file)
         if found is None:
-            report = FaultReport(file.path)
+            report = DiagnosticReport(file.path)
             found = self._keep("rules", file, read_rule_file(file.text, report), report)
         return found[0], _copied(found[1])
 
@@ -62,13 +62,15 @@ class ParsedFiles:
             self._sigma = (files, thresholds, filters), program
         return program
 
-    def _get(self, kind: str, file: SourceFile) -> tuple[Any, FaultReport] | None:
+    def _get(self, kind: str, file: SourceFile) -> tuple[Any, DiagnosticReport] | None:
         found = self._kept.pop((kind, file), None)
         if found is not None:
             self._kept[kind, file] = found
         return found
 
-    def _keep(self, kind: str, file: SourceFile, texts: Any, report: FaultReport) -> tuple[Any, FaultReport]:
+    def _keep(
+        self, kind: str, file: SourceFile, texts: Any, report: DiagnosticReport
+    ) -> tuple[Any, DiagnosticReport]:
         made = texts, report
         if len(file.text) <= self._max_bytes:
             self._bytes += 0 if (kind, file) in self._kept else len(file.text)
@@ -83,5 +85,5 @@ PARSED = ParsedFiles()
 """The cache of this process: validation and analysis share it."""
 
 
-def _copied(report: FaultReport) -> FaultReport:
+def _copied(report: DiagnosticReport) -> DiagnosticReport:
     return replace(report, faults=list(report.faults), broken=set(report.broken))

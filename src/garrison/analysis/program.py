@@ -17,7 +17,7 @@ from garrison.analysis.patterns.languages import Pattern
 from garrison.analysis.patterns.prefilter import NO_PREFILTER, Prefilter
 from garrison.analysis.rules.throttle import ThrottleOption
 from garrison.analysis.sigma.program import SigmaProgram
-from garrison.core.errors import Fault
+from garrison.core.errors import Diagnostic
 
 AFTER_PARENT: Final = "after_parent"
 AFTER_PREMATCH: Final = "after_prematch"
@@ -220,7 +220,7 @@ class Program:
     decoder_names: frozenset[bytes] = frozenset()
     lists: Mapping[str, Mapping[bytes, bytes]] = field(default_factory=dict)
     sigma: SigmaProgram = field(default_factory=SigmaProgram)
-    warnings: tuple[Fault, ...] = ()
+    warnings: tuple[Diagnostic, ...] = ()
 
     @property
     def rule_count(self) -> int:

@@ -17,7 +17,7 @@ from garrison.analysis.patterns.languages import RegexPattern
 from garrison.analysis.sigma.model import SET_SUFFIX
 from garrison.analysis.source import Source, SourceFile, Thresholds
 from garrison.config.model import AlertsConfig, FolderConfig, RulesetConfig
-from garrison.core.errors import Fault, RuleError
+from garrison.core.errors import Diagnostic, RuleError
 from garrison.core.osregex import BadOsRegex
 
 MAX_FILE_BYTES = 64 * 1024 * 1024
@@ -46,9 +46,9 @@ def load_folder(folder: Path) -> Source:
     if not any((folder / name).exists() for name in ("decoders", "rules", "ruleset.json")):
         found = "holds no ruleset" if folder.is_dir() else "no such folder"
         wanted = "a folder with decoders/, rules/ or ruleset.json"
-        raise RuleError([Fault(path=str(folder), line=0, found=found, expected=wanted)])
+        raise RuleError([Diagnostic(path=str(folder), line=0, found=found, expected=wanted)])
     settings = _settings(folder / "ruleset.json")
-    faults: list[Fault] = []
+    faults: list[Diagnostic] = []
     lists: dict[str, bytes] = {}
     if "lists" in settings:
         for name, path in settings["lists"].items():
@@ -90,10 +90,12 @@ def _settings(path: Path) -> dict[str, Any]:
 
 
 def _bad_settings(path: Path, found: str, expected: str) -> RuleError:
-    return RuleError([Fault(path=str(path), line=0, found=found, expected=expected)])
+    return RuleError([Diagnostic(path=str(path), line=0, found=found, expected=expected)])
 
 
-def _files(folder: Path, settings: dict[str, Any], kind: str, faults: list[Fault]) -> tuple[SourceFile, ...]:
+def _files(
+    folder: Path, settings: dict[str, Any], kind: str, faults: list[Diagnostic]
+) -> tuple[SourceFile, ...]:
     left_out = set(map(str, settings.get(f"{kind}_exclude", [])))
     found: list[Path] = []
     for name in settings.get(f"{kind}_dirs", [f"{kind}s"]):
@@ -103,7 +105,9 @@ def _files(folder: Path, settings: dict[str, Any], kind: str, faults: list[Fault
     return _read_all(found, faults)
 
 
-def _read_all(paths: Iterable[Path], faults: list[Fault], root: Path | None = None) -> tuple[SourceFile, ...]:
+def _read_all(
+    paths: Iterable[Path], faults: list[Diagnostic], root: Path | None = None
+) -> tuple[SourceFile, ...]:
     """Return the files sorted by their bare names. Files with equal names keep the order of `paths`."""
     files = []
     for path in sorted(dict.fromkeys(paths), key=lambda path: path.name.encode("utf-8", "surrogateescape")):
@@ -118,7 +122,7 @@ def _shown(path: Path, root: Path | None) -> str:
     return str(path.relative_to(root)) if root is not None and path.is_relative_to(root) else str(path)
 
 
-def _read(path: Path, shown: str, faults: list[Fault]) -> bytes | None:
+def _read(path: Path, shown: str, faults: list[Diagnostic]) -> bytes | None:
     """Return the content of a regular file; None after a fault. A missing file is a warning, a too large one an error."""
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
@@ -132,16 +136,16 @@ def _read(path: Path, shown: str, faults: list[Fault]) -> bytes | None:
         text = file.read(MAX_FILE_BYTES + 1)
     if len(text) > MAX_FILE_BYTES:
         expected = f"at most {MAX_FILE_BYTES} bytes"
-        faults.append(Fault(path=shown, line=0, found="the file is too large", expected=expected))
+        faults.append(Diagnostic(path=shown, line=0, found="the file is too large", expected=expected))
         return None
     return text
 
 
-def _missing(shown: str, reason: str) -> Fault:
-    return Fault(path=shown, line=0, found=reason, expected="a readable file", is_warning=True)
+def _missing(shown: str, reason: str) -> Diagnostic:
+    return Diagnostic(path=shown, line=0, found=reason, expected="a readable file", is_warning=True)
 
 
-def _take_list(path: Path, names: Iterable[str], lists: dict[str, bytes], faults: list[Fault]) -> None:
+def _take_list(path: Path, names: Iterable[str], lists: dict[str, bytes], faults: list[Diagnostic]) -> None:
     text = _read(path, str(path), faults)
     if text is not None:
         lists.update((name, text) for name in names if name not in lists)
@@ -151,7 +155,7 @@ def load_ruleset(
     config: RulesetConfig, alerts: AlertsConfig, root: Path, *, timeframe_s: int = Thresholds().timeframe_s
 ) -> Source:
     """Return the ruleset that a node's configuration names; paths are relative to the node's home `root`."""
-    faults: list[Fault] = []
+    faults: list[Diagnostic] = []
     lists: dict[str, bytes] = {}
     for name in config.lists:
         plain = name.partition(".cdb")[0]
@@ -180,7 +184,7 @@ def _selected(
     folders: Iterable[FolderConfig],
     included: Iterable[str],
     excluded: Iterable[str],
-    faults: list[Fault],
+    faults: list[Diagnostic],
 ) -> list[Path]:
     """Return the files of one kind: first those included by name, then those of the folders without the excluded ones."""
     left_out = set(excluded)
@@ -199,10 +203,10 @@ def _selected(
     return paths
 
 
-def _pattern(folder: FolderConfig, faults: list[Fault]) -> RegexPattern | None:
+def _pattern(folder: FolderConfig, faults: list[Diagnostic]) -> RegexPattern | None:
     try:
         return RegexPattern(folder.pattern.encode())
     except BadOsRegex as error:
         found = f"pattern {folder.pattern!r} of folder {folder.path}: {error}"
-        faults.append(Fault(path="<ruleset>", line=0, found=found, expected="an OS_Regex"))
+        faults.append(Diagnostic(path="<ruleset>", line=0, found=found, expected="an OS_Regex"))
         return None

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
-from garrison.core.errors import Fault
+from garrison.core.errors import Diagnostic
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,7 +39,7 @@ class Source:
     rules: tuple[SourceFile, ...] = ()
     lists: Mapping[str, bytes] = field(default_factory=dict)
     thresholds: Thresholds = Thresholds()
-    faults: tuple[Fault, ...] = ()
+    faults: tuple[Diagnostic, ...] = ()
 
 
 def with_files(source: Source, files: Mapping[str, bytes | None]) -> Source:

@@ -15,7 +15,7 @@ from bisect import bisect_right
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from garrison.core.errors import Fault, RuleError
+from garrison.core.errors import Diagnostic, RuleError
 from garrison.core.log import printable
 
 MAX_TEXT_BYTES = 20_480
@@ -208,8 +208,8 @@ class _DialectReader:
     def _fault(self, offset: int, found: str, expected: str) -> RuleError:
         return RuleError([self._fault_at(self._spot(offset), found, expected)])
 
-    def _fault_at(self, spot: Spot, found: str, expected: str) -> Fault:
-        return Fault(path=self._path, line=spot.line, column=spot.column, found=found, expected=expected)
+    def _fault_at(self, spot: Spot, found: str, expected: str) -> Diagnostic:
+        return Diagnostic(path=self._path, line=spot.line, column=spot.column, found=found, expected=expected)
 
 
 class _Variables:
@@ -218,7 +218,7 @@ class _Variables:
     def __init__(self, path: str) -> None:
         self._path = path
         self._values: dict[bytes, bytes] = {}
-        self.faults: list[Fault] = []
+        self.faults: list[Diagnostic] = []
 
     def apply(self, roots: list[RuleElementNode]) -> list[RuleElementNode]:
         """Return `roots` with variables replaced and definitions removed, at any depth."""
@@ -284,5 +284,5 @@ class _Variables:
 
     def _add_fault(self, spot: Spot, found: str, expected: str) -> None:
         self.faults.append(
-            Fault(path=self._path, line=spot.line, column=spot.column, found=found, expected=expected)
+            Diagnostic(path=self._path, line=spot.line, column=spot.column, found=found, expected=expected)
         )

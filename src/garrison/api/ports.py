@@ -16,8 +16,8 @@ from garrison.config.home import Home
 from garrison.coordination.dispatcher import Gathered
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.clock import Clock
-from garrison.core.errors import Fault
-from garrison.core.rpc import A, Question
+from garrison.core.errors import Diagnostic
+from garrison.core.rpc import A, Request
 from garrison.history.search.cluster_client import SearchPort
 from garrison.history.search.live import ListenerBuffer
 from garrison.hosts.reader import HostReader
@@ -89,15 +89,15 @@ class ClusterPort(Protocol):
         """The nodes that belong to the cluster but are down or unreachable."""
         ...
 
-    async def ask(self, node: str, question: Question[A]) -> A:
-        """Return the answer of `node`, which may be this one. Errors: `Refused`, `NodeAway`, `FabricError`."""
+    async def ask(self, node: str, request: Request[A]) -> A:
+        """Return the answer of `node`, which may be this one. Errors: `Refused`, `NodeUnavailable`, `CoordinationError`."""
         ...
 
-    async def ask_all(self, nodes: Sequence[str], question: Question[A]) -> Gathered[A]:
+    async def call_all(self, nodes: Sequence[str], request: Request[A]) -> Gathered[A]:
         """Ask several nodes at once."""
         ...
 
-    async def do(self, question: Question[A], who: str, *, is_noted: bool = True) -> A:
+    async def do(self, request: Request[A], who: str, *, is_noted: bool = True) -> A:
         """Run a command of the tools, and record its change in the journal under `who`.
 
         A caller that repeats one order for many agents passes `is_noted=False` and records it once with `note`.
@@ -108,13 +108,13 @@ class ClusterPort(Protocol):
         """Record a change in the journal."""
         ...
 
-    async def faults_with(self, path: str, content: bytes) -> Sequence[Fault]:
+    async def faults_with(self, path: str, content: bytes) -> Sequence[Diagnostic]:
         """The faults that the ruleset would have with this content of the file, in the file itself and elsewhere."""
         ...
 
     async def try_with(
         self, path: str, content: bytes, logs: Sequence[Mapping[str, Any]]
-    ) -> tuple[Sequence[Fault], Sequence[Mapping[str, Any]]]:
+    ) -> tuple[Sequence[Diagnostic], Sequence[Mapping[str, Any]]]:
         """The same faults, and the log test's replies to `logs`. There are no replies when the ruleset does not load."""
         ...
 

@@ -14,10 +14,10 @@ from garrison.core.rpc import (
     Acknowledged,
     Count,
     Document,
-    Question,
-    SignedQuestion,
+    Request,
+    SignedRequest,
     Via,
-    row,
+    rpc,
     text_limit,
 )
 
@@ -52,13 +52,13 @@ class ItemList(Struct, frozen=True):
     total: int
 
 
-@row("status", Via.API, WITHIN_S)
-class ListDaemons(Question[ItemList], frozen=True):
+@rpc("status", Via.API, WITHIN_S)
+class ListDaemons(Request[ItemList], frozen=True):
     """Return the state of each 4.x daemon."""
 
 
-@row("info", Via.API, WITHIN_S)
-class DescribeManager(Question[ItemList], frozen=True):
+@rpc("info", Via.API, WITHIN_S)
+class DescribeManager(Request[ItemList], frozen=True):
     """Return the node's version, folder and time zone."""
 
 
@@ -68,23 +68,23 @@ class Readiness(Struct, frozen=True):
     reasons: Sequence[str]
 
 
-@row("readiness", Via.API, WITHIN_S)
-class ShowReadiness(Question[Readiness], frozen=True):
+@rpc("readiness", Via.API, WITHIN_S)
+class ShowReadiness(Request[Readiness], frozen=True):
     """Return whether the node takes agents."""
 
 
-@row("api_config", Via.API, WITHIN_S)
-class ShowApiSettings(Question[Document], frozen=True):
+@rpc("api_config", Via.API, WITHIN_S)
+class ShowApiSettings(Request[Document], frozen=True):
     """Return the node's `api.yaml` with all defaults."""
 
 
-@row("restart", Via.API, WITHIN_S)
-class RestartManager(Question[Acknowledged], frozen=True):
+@rpc("restart", Via.API, WITHIN_S)
+class RestartManager(Request[Acknowledged], frozen=True):
     """Restart the node after the answer is sent."""
 
 
-@row("reload", Via.API, WITHIN_S)
-class ReloadManager(Question[ItemList], frozen=True):
+@rpc("reload", Via.API, WITHIN_S)
+class ReloadManager(Request[ItemList], frozen=True):
     """Apply changed files; return one text for each fault and each section that needs a restart."""
 
 
@@ -94,8 +94,8 @@ class LogItems(ItemList, frozen=True):
     is_cut: bool = False
 
 
-@row("logs", Via.API, WITHIN_S)
-class ReadLog(Question[LogItems], frozen=True):
+@rpc("logs", Via.API, WITHIN_S)
+class ReadLog(Request[LogItems], frozen=True):
     """Return one page of the end of `ossec.log`. The members after `level` are those of `ListOptions`."""
 
     tag: str | None = None
@@ -109,33 +109,33 @@ class ReadLog(Question[LogItems], frozen=True):
     distinct: bool = False
 
 
-@row("logs_summary", Via.API, WITHIN_S)
-class SummarizeLog(Question[LogItems], frozen=True):
+@rpc("logs_summary", Via.API, WITHIN_S)
+class SummarizeLog(Request[LogItems], frozen=True):
     """Count the lines at the end of `ossec.log` by tag and level."""
 
 
-@row("ruleset_digest", Via.API, WITHIN_S)
-class DigestRuleset(Question[str], frozen=True):
+@rpc("ruleset_digest", Via.API, WITHIN_S)
+class DigestRuleset(Request[str], frozen=True):
     """Return one digest of all custom rules, decoders and lists."""
 
 
-@row("logtest", Via.API, LOG_TEST_WITHIN_S)
-class RunLogTest(Question[Document], frozen=True):
+@rpc("logtest", Via.API, LOG_TEST_WITHIN_S)
+class RunLogTest(Request[Document], frozen=True):
     """Return the reply to a request in the stock log test's protocol."""
 
     command: str
     parameters: Document
 
 
-@row("ingest", Via.API, WITHIN_S)
-class IngestEvents(Question[Acknowledged], frozen=True):
+@rpc("ingest", Via.API, WITHIN_S)
+class IngestEvents(Request[Acknowledged], frozen=True):
     """Analyze logs, and answer when they are written. `Refused` 6005 when the caller must try again later."""
 
     events: Annotated[Sequence[Annotated[str, Meta(max_length=MAX_EVENT_BYTES)]], Meta(max_length=MAX_EVENTS)]
 
 
-@row("ingest_logs", Via.API, WITHIN_S)
-class IngestLogs(Question[Acknowledged], frozen=True):
+@rpc("ingest_logs", Via.API, WITHIN_S)
+class IngestLogs(Request[Acknowledged], frozen=True):
     """As `IngestEvents`, for pairs of location and text, and without a limit of calls."""
 
     logs: Annotated[
@@ -154,8 +154,8 @@ class ConfigurationItems(ItemList, frozen=True):
     raw: str | None = None
 
 
-@row("configuration", Via.API, WITHIN_S)
-class ReadConfiguration(Question[ConfigurationItems], frozen=True):
+@rpc("configuration", Via.API, WITHIN_S)
+class ReadConfiguration(Request[ConfigurationItems], frozen=True):
     """Return `ossec.conf`, one section of it, or one field of a section."""
 
     section: str | None = None
@@ -164,28 +164,28 @@ class ReadConfiguration(Question[ConfigurationItems], frozen=True):
     shows_secrets: bool = False
 
 
-@row("live_config", Via.API, WITHIN_S)
-class ShowLiveConfiguration(Question[Document], frozen=True):
+@rpc("live_config", Via.API, WITHIN_S)
+class ShowLiveConfiguration(Request[Document], frozen=True):
     """Return a part of the configuration in use, as the stock API names it."""
 
     component: Annotated[str, text_limit(64)]
     configuration: Annotated[str, text_limit(64)]
 
 
-@row("validation", Via.API, WITHIN_S)
-class ValidateConfiguration(Question[ItemList], frozen=True):
+@rpc("validation", Via.API, WITHIN_S)
+class ValidateConfiguration(Request[ItemList], frozen=True):
     """Check the configuration and the ruleset on the disk; `Refused` 1908 has the faults."""
 
 
-@row("set_configuration", Via.API, FILE_WITHIN_S)
-class ReplaceConfiguration(Question[Acknowledged], frozen=True):
+@rpc("set_configuration", Via.API, FILE_WITHIN_S)
+class ReplaceConfiguration(Request[Acknowledged], frozen=True):
     """Replace `etc/ossec.conf` after a check; the old file stays as `ossec.conf.bak`."""
 
     text: Annotated[str, text_limit(MAX_CONFIGURATION_CHARS)]
 
 
-@row("change_file_here", Via.CALL, FILE_WITHIN_S)
-class ChangeSharedFile(SignedQuestion[Acknowledged], frozen=True):
+@rpc("change_file_here", Via.CALL, FILE_WITHIN_S)
+class ChangeSharedFile(SignedRequest[Acknowledged], frozen=True):
     """Make the master check and publish a file. `digest` names its content in the engine; None deletes the file."""
 
     path: Annotated[str, text_limit(500)]
@@ -194,37 +194,37 @@ class ChangeSharedFile(SignedQuestion[Acknowledged], frozen=True):
     """The preconditions, separated by spaces."""
 
 
-@row("daemon_stats", Via.API, WITHIN_S)
-class ShowDaemonFigures(Question[ItemList], frozen=True):
+@rpc("daemon_stats", Via.API, WITHIN_S)
+class ShowDaemonFigures(Request[ItemList], frozen=True):
     """Return the figures of these 4.x daemons, or of all."""
 
     daemons_list: Sequence[str] = ()
 
 
-@row("stats", Via.API, WITHIN_S)
-class ShowDayFigures(Question[ItemList], frozen=True):
+@rpc("stats", Via.API, WITHIN_S)
+class ShowDayFigures(Request[ItemList], frozen=True):
     """Return events and alerts by hour on an ISO date; by default today."""
 
     date: Annotated[str, text_limit(10)] = ""
 
 
-@row("hourly", Via.API, WITHIN_S)
-class ShowHourlyMeans(Question[ItemList], frozen=True):
+@rpc("hourly", Via.API, WITHIN_S)
+class ShowHourlyMeans(Request[ItemList], frozen=True):
     """Return the mean number of events by hour of the day."""
 
 
-@row("weekly", Via.API, WITHIN_S)
-class ShowWeeklyMeans(Question[ItemList], frozen=True):
+@rpc("weekly", Via.API, WITHIN_S)
+class ShowWeeklyMeans(Request[ItemList], frozen=True):
     """Return the same for each day of the week."""
 
 
-@row("analysisd_stats", Via.API, WITHIN_S)
-class ShowAnalysisFigures(Question[ItemList], frozen=True):
+@rpc("analysisd_stats", Via.API, WITHIN_S)
+class ShowAnalysisFigures(Request[ItemList], frozen=True):
     """Return the deprecated figures of the analysis."""
 
 
-@row("remoted_stats", Via.API, WITHIN_S)
-class ShowChannelFigures(Question[ItemList], frozen=True):
+@rpc("remoted_stats", Via.API, WITHIN_S)
+class ShowChannelFigures(Request[ItemList], frozen=True):
     """Return the deprecated figures of the agents' port."""
 
 
@@ -248,8 +248,8 @@ class MetricFigures(Struct, kw_only=True, frozen=True):
     host_memory: Mapping[str, int] = {}
 
 
-@row("metrics", Via.API, WITHIN_S)
-class ShowMetrics(Question[MetricFigures], frozen=True):
+@rpc("metrics", Via.API, WITHIN_S)
+class ShowMetrics(Request[MetricFigures], frozen=True):
     """Return the figures for `/metrics`."""
 
 
@@ -262,8 +262,8 @@ class EnrollmentAccess(Struct, frozen=True):
     enroll_port: int
 
 
-@row("enrollment", Via.API, WITHIN_S)
-class ShowEnrollment(Question[EnrollmentAccess], frozen=True):
+@rpc("enrollment", Via.API, WITHIN_S)
+class ShowEnrollment(Request[EnrollmentAccess], frozen=True):
     """Return the node's settings for new agents; the password only with `reveal`."""
 
     reveal: bool = False
@@ -277,8 +277,8 @@ class CertificateCheck(Struct, frozen=True):
     fault: str
 
 
-@row("enrollment_trust", Via.API, TRUST_WITHIN_S)
-class CheckCertificate(Question[CertificateCheck], frozen=True):
+@rpc("enrollment_trust", Via.API, TRUST_WITHIN_S)
+class CheckCertificate(Request[CertificateCheck], frozen=True):
     """Check the certificate that the node's enrollment shows."""
 
     addresses: Annotated[Sequence[Annotated[str, text_limit(253)]], Meta(max_length=MAX_ADDRESSES)]
@@ -291,8 +291,8 @@ class Reachability(Struct, frozen=True):
     ports: Mapping[str, str]
 
 
-@row("reach", Via.API, WITHIN_S)
-class ReachAddress(Question[Reachability], frozen=True):
+@rpc("reach", Via.API, WITHIN_S)
+class ReachAddress(Request[Reachability], frozen=True):
     """Test an address on the two ports that agents need. Callers cannot choose other ports."""
 
     address: Annotated[str, text_limit(253)]

@@ -29,7 +29,7 @@ from garrison.cluster.rpc.groups import (
 )
 from garrison.core.errors import Refused
 from garrison.core.log import printable
-from garrison.core.rpc import A, Question
+from garrison.core.rpc import A, Request
 
 USAGE = """
 Usage: {name} [-q] ACTION
@@ -184,15 +184,15 @@ def _remove(options: argparse.Namespace, home: Path, agent: str | None, group: s
     return "\n".join(f"Agent '{agent}' removed from {name}." for name in removed)
 
 
-def _change(home: Path, question: Question[A]) -> A:
+def _change(home: Path, request: Request[A]) -> A:
     """Send a command that changes something; return the node's answer. A worker's name is printed."""
-    answer = ask(home, question)
+    answer = ask(home, request)
     print_worker_name("agent_groups", home)
     return answer
 
 
-def _confirmed(options: argparse.Namespace, question: str) -> bool:
-    return bool(options.quiet) or input(f"{question} [y/N]: ") in ("y", "Y")
+def _confirmed(options: argparse.Namespace, request: str) -> bool:
+    return bool(options.quiet) or input(f"{request} [y/N]: ") in ("y", "Y")
 
 
 if __name__ == "__main__":

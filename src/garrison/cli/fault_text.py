@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from garrison.analysis.source import Source, SourceFile
-from garrison.core.errors import Fault
+from garrison.core.errors import Diagnostic
 from garrison.core.log import printable
 
 MAX_SHOWN = 100
@@ -26,7 +26,7 @@ def source_lines(source: Source) -> Mapping[str, list[bytes]]:
     return {file.path: file.text.split(b"\n") for file in files}
 
 
-def with_source_line(fault: Fault, texts: Mapping[str, list[bytes]]) -> str:
+def with_source_line(fault: Diagnostic, texts: Mapping[str, list[bytes]]) -> str:
     """Return the fault, followed by its source line and a mark if these are known."""
     lines = texts.get(fault.path, [])
     if not 1 <= fault.line <= len(lines):

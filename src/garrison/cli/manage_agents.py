@@ -19,7 +19,7 @@ from garrison.cluster.control.client import NotRunning, ask, find_home
 from garrison.cluster.rpc.agents import AddAgent, ListAgents, RemoveAgent, ReplaceAfter, ShowKeyLine
 from garrison.core import version
 from garrison.core.errors import Refused, error_text
-from garrison.core.rpc import A, Question
+from garrison.core.rpc import A, Request
 
 TOOL = "manage_agents"
 
@@ -139,9 +139,9 @@ def _run(options: ManageOptions, home: Path) -> int:
     return _menu(options, home)
 
 
-def _change(home: Path, question: Question[A]) -> A:
+def _change(home: Path, request: Request[A]) -> A:
     """Send a command that changes something; return the node's answer. A worker's name is printed."""
-    answer = ask(home, question)
+    answer = ask(home, request)
     print_worker_name(TOOL, home)
     return answer
 

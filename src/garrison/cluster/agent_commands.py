@@ -29,7 +29,7 @@ from garrison.coordination.dispatcher import handler
 from garrison.core import version
 from garrison.core.errors import PeerError, Refused
 from garrison.core.rpc import Acknowledged
-from garrison.registry.enrollment_store import EnrollOrder
+from garrison.registry.enrollment_store import NewAgent
 from garrison.wire.address import parse_registered
 from garrison.wire.names import is_valid_name
 
@@ -44,9 +44,9 @@ class AgentCommands:
         self._deps = deps
 
     @handler
-    async def _agents(self, asked: ListAgents) -> Sequence[ListedAgent]:
+    async def _agents(self, request: ListAgents) -> Sequence[ListedAgent]:
         deps = self._deps
-        nodes, states = asked.nodes, asked.statuses
+        nodes, states = request.nodes, request.statuses
         if nodes:
             live_nodes(deps, nodes)
         rows = [self._manager_row()]
@@ -61,44 +61,44 @@ class AgentCommands:
         return answers.manager_row(deps.host_name, version.PROTOCOL, deps.link.node_name)
 
     @handler
-    async def _agent(self, asked: ShowAgent) -> AgentDetails:
-        identity = agent_id(asked.id)
+    async def _agent(self, request: ShowAgent) -> AgentDetails:
+        identity = agent_id(request.id)
         if identity == answers.MANAGER_ID:
             return AgentDetails(*astuple(self._manager_row()))
         agent, status = self._deps.agent(identity), self._deps.status_table.get(identity)
         return answers.agent_details(agent, status, is_synced=self._deps.has_present_files(agent))
 
     @handler
-    async def _agent_line(self, asked: ShowKeyLine) -> KeyLine:
-        return KeyLine(self._deps.agent(agent_id(asked.id)).entry.line())
+    async def _agent_line(self, request: ShowKeyLine) -> KeyLine:
+        return KeyLine(self._deps.agent(agent_id(request.id)).entry.line())
 
     @handler
-    async def _add_agent(self, asked: AddAgent) -> AddedAgent:
-        name = asked.name
+    async def _add_agent(self, request: AddAgent) -> AddedAgent:
+        name = request.name
         if not is_valid_name(name):
             expected = "2 to 128 letters, digits, '.', '_', '-', not beginning with a dot"
             raise Refused(f"Invalid name '{name[:60]}' given. Name must contain {expected}.", 9005)
         try:
-            ip = parse_registered(asked.ip)
+            ip = parse_registered(request.ip)
         except PeerError as error:
-            raise Refused(f"Invalid IP '{asked.ip}'. Please enter a valid IP Address.", 9006) from error
-        identity = asked.id or None
+            raise Refused(f"Invalid IP '{request.ip}'. Please enter a valid IP Address.", 9006) from error
+        identity = request.id or None
         if identity is not None and not identity.isdigit():
             raise Refused(f"Invalid ID '{identity}' given. ID must be numeric (max 8 digits).", 9010)
-        order = EnrollOrder(
+        order = NewAgent(
             name=name,
             ip=ip,
             id=identity.zfill(3) if identity else None,
-            key=asked.key or None,
-            force=_force(asked.force, self._deps.config.auth.force),
+            key=request.key or None,
+            force=_force(request.force, self._deps.config.auth.force),
             reserved_name=self._deps.host_name,
         )
         agent = await self._deps.registry.enroll(order)
         return AddedAgent(agent.id, agent.key)
 
     @handler
-    async def _remove_agent(self, asked: RemoveAgent) -> Acknowledged:
-        await self._deps.registry.remove(agent_id(asked.id), asked.purge or self._deps.config.auth.purge)
+    async def _remove_agent(self, request: RemoveAgent) -> Acknowledged:
+        await self._deps.registry.remove(agent_id(request.id), request.purge or self._deps.config.auth.purge)
         return Acknowledged()
 
 

@@ -54,37 +54,37 @@ class AgentOrderCommands:
         self._delivery = Delivery(deps.link, deps.status_table, deps.agents)
 
     @handler
-    async def _restart_agent(self, asked: RestartAgents) -> OrderOutcome:
-        return await self._order(asked, control.encode_execd(RESTART))
+    async def _restart_agent(self, request: RestartAgents) -> OrderOutcome:
+        return await self._order(request, control.encode_execd(RESTART))
 
     @handler
-    async def _scan_agent(self, asked: ScanAgents) -> OrderOutcome:
-        return await self._order(asked, control.SYSCHECK_RESTART)
+    async def _scan_agent(self, request: ScanAgents) -> OrderOutcome:
+        return await self._order(request, control.SYSCHECK_RESTART)
 
     @handler
-    async def _reconnect_agent(self, asked: ReconnectAgents) -> OrderOutcome:
-        return await self._order(asked, control.FORCE_RECONNECT)
+    async def _reconnect_agent(self, request: ReconnectAgents) -> OrderOutcome:
+        return await self._order(request, control.FORCE_RECONNECT)
 
     @handler
-    async def _respond(self, asked: BlockAddress) -> OrderOutcome:
-        name, ip = asked.response, asked.ip
+    async def _respond(self, request: BlockAddress) -> OrderOutcome:
+        name, ip = request.response, request.ip
         if name not in await self._response_names():
             raise Refused("Selected active response does not exist.", 1655)
         message = _response(name, {"name": "", "module": ""}, [], {"data": {"srcip": ip}})
-        return await self._order(asked, control.encode_execd(message))
+        return await self._order(request, control.encode_execd(message))
 
     @handler
-    async def _order_response(self, asked: OrderResponse) -> OrderOutcome:
-        name, words, alert = asked.response, asked.arguments, asked.alert
+    async def _order_response(self, request: OrderResponse) -> OrderOutcome:
+        name, words, alert = request.response, request.arguments, request.alert
         if not name.startswith("!") and name not in await self._response_names():
             raise Refused("Command used is not defined in the configuration", 1652)
         message = _response(name, {"name": self._deps.link.node_name, "module": "api"}, words, alert)
         if len(message) > MAX_RESPONSE_BYTES:
             raise Refused("the response with its arguments is too long for an agent", 1000)
-        return await self._order(asked, control.encode_execd(message))
+        return await self._order(request, control.encode_execd(message))
 
     @handler
-    async def _responses(self, asked: ListResponses) -> Sequence[ListedResponse]:
+    async def _responses(self, request: ListResponses) -> Sequence[ListedResponse]:
         path = self._deps.home.ar_conf
         rows = []
         for line in path.read_text("utf-8", "replace").splitlines() if path.is_file() else []:
@@ -96,12 +96,12 @@ class AgentOrderCommands:
     async def _response_names(self) -> set[str]:
         return {each.name for each in await self._responses(ListResponses())}
 
-    async def _order(self, asked: OrderToAgents, message: bytes) -> OrderOutcome:
-        deps, is_for_all = self._deps, asked.ids is None and asked.id == "all"
-        if asked.ids is not None:
-            agents = [agent for each in asked.ids if (agent := deps.registry.agent(agent_id(each)))]
+    async def _order(self, request: OrderToAgents, message: bytes) -> OrderOutcome:
+        deps, is_for_all = self._deps, request.ids is None and request.id == "all"
+        if request.ids is not None:
+            agents = [agent for each in request.ids if (agent := deps.registry.agent(agent_id(each)))]
         else:
-            agents = deps.registry.agents() if is_for_all else [deps.agent(agent_id(asked.id))]
+            agents = deps.registry.agents() if is_for_all else [deps.agent(agent_id(request.id))]
         live = [agent for agent in agents if (status := deps.status_table.get(agent.id)) and status.is_live]
         sent = await self._delivery.send((agent.id for agent in live), message)
         return OrderOutcome(
@@ -110,8 +110,8 @@ class AgentOrderCommands:
         )
 
     @handler
-    async def _send_controls(self, asked: SendToOwnAgents) -> SentToAgents:
-        return await self._delivery.send_controls(asked)
+    async def _send_controls(self, request: SendToOwnAgents) -> SentToAgents:
+        return await self._delivery.send_controls(request)
 
     @handler
     async def _request_agent(self, asked: AskAgent) -> RelayedReply:
@@ -127,30 +127,30 @@ class AgentOrderCommands:
         return status.node
 
     @handler
-    async def _traffic(self, asked: ShowAgentTraffic) -> AgentTraffic:
-        identity = agent_id(asked.id)
+    async def _traffic(self, request: ShowAgentTraffic) -> AgentTraffic:
+        identity = agent_id(request.id)
         return await self._deps.dispatcher.ask(self._node_of(identity), ShowOwnAgentTraffic(identity))
 
     @handler
-    async def _own_traffic(self, asked: ShowOwnAgentTraffic) -> AgentTraffic:
+    async def _own_traffic(self, request: ShowOwnAgentTraffic) -> AgentTraffic:
         agents = self._deps.agents
-        if agents is None or (traffic := await agents.traffic(agent_id(asked.id))) is None:
+        if agents is None or (traffic := await agents.traffic(agent_id(request.id))) is None:
             raise Refused("Agent is not active", 1707)
         return traffic
 
     @handler
-    async def _send_request(self, asked: AskOwnAgent) -> RelayedReply:
-        if not asked.target.isidentifier() or self._deps.agents is None:
+    async def _send_request(self, request: AskOwnAgent) -> RelayedReply:
+        if not request.target.isidentifier() or self._deps.agents is None:
             raise Refused("not a module of an agent", 1000)
         answer = await self._deps.agents.send_request(
-            agent_id(asked.id), asked.target, asked.payload.encode()
+            agent_id(request.id), request.target, request.payload.encode()
         )
         return RelayedReply(answer.decode("utf-8", "replace"))
 
     @handler
-    async def _release(self, asked: ReleaseAgent) -> ReleaseOutcome:
+    async def _release(self, request: ReleaseAgent) -> ReleaseOutcome:
         agents = self._deps.agents
-        return ReleaseOutcome(agents is None or await agents.let_go(agent_id(asked.id)))
+        return ReleaseOutcome(agents is None or await agents.release_agent(agent_id(request.id)))
 
 
 def _response(name: str, origin: Mapping[str, str], words: Sequence[str], alert: Mapping[str, Any]) -> bytes:

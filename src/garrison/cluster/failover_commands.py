@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable
 
-from garrison.cluster.audit.changes import NODE_KINDS, JournalEntry
+from garrison.cluster.audit.changes import NODE_KINDS, AuditEntry
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.rpc.failover import (
     BalanceReport,
@@ -28,7 +28,7 @@ from garrison.cluster.rpc.failover import (
 from garrison.cluster.rpc.status import ListChanges
 from garrison.coordination.dispatcher import handler
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, Refused
+from garrison.core.errors import CoordinationError, Refused
 from garrison.core.rpc import A
 
 PART_WITHIN_S = 3.0
@@ -47,7 +47,7 @@ class FailoverCommands:
         self._clock = clock
 
     @handler
-    async def _failover(self, asked: ShowFailover) -> FailoverReport:
+    async def _failover(self, request: ShowFailover) -> FailoverReport:
         unknown: dict[str, str] = {}
         parts = await asyncio.gather(
             _within("terms", self._run(ListTerms()), unknown),
@@ -60,7 +60,7 @@ class FailoverCommands:
     async def _drained(self) -> list[ListedDrain]:
         marks = sorted(self._deps.drains.all().items())
         live = [node for node, _ in marks if self._deps.presence.is_live(node)]
-        progress, _ = await self._deps.dispatcher.ask_all(live, ShowOwnDrain())
+        progress, _ = await self._deps.dispatcher.call_all(live, ShowOwnDrain())
         return [ListedDrain(node, mark.at, mark.forced, progress.get(node)) for node, mark in marks]
 
     async def _spread(self) -> BalanceReport:
@@ -69,7 +69,7 @@ class FailoverCommands:
         plan, progress = await asyncio.gather(self._run(Rebalance(dry_run=True)), self._run(ShowRebalance()))
         return balance_of(plan, progress)
 
-    async def _events(self) -> list[JournalEntry]:
+    async def _events(self) -> list[AuditEntry]:
         found = await self._run(ListChanges())
         return [each for each in found if each.kind in NODE_KINDS][:MAX_EVENTS]
 
@@ -81,7 +81,7 @@ async def _within(name: str, part: Awaitable[A], unknown: dict[str, str]) -> A |
             return await part
     except TimeoutError:
         unknown[name] = "no answer in time"
-    except (FabricError, Refused) as error:
+    except (CoordinationError, Refused) as error:
         unknown[name] = str(error)
     return None
 

@@ -43,12 +43,12 @@ class GroupCommands:
         for kind in (AddGroup, RemoveGroup):
             deps.dispatcher.add_arrival(kind, self._until_here)
 
-    async def _until_here(self, asked: AddGroup | RemoveGroup) -> None:
-        path, is_added = f"etc/shared/{asked.group}/agent.conf", isinstance(asked, AddGroup)
+    async def _until_here(self, request: AddGroup | RemoveGroup) -> None:
+        path, is_added = f"etc/shared/{request.group}/agent.conf", isinstance(request, AddGroup)
         await self._deps.shared.until_here(path, lambda digest: bool(digest) == is_added)
 
     @handler
-    async def _groups(self, asked: ListGroups) -> Sequence[ListedGroup]:
+    async def _groups(self, request: ListGroups) -> Sequence[ListedGroup]:
         members = [_groups_of(agent) for agent in self._deps.registry.agents()]
         return [
             ListedGroup(name, sum(name in groups for groups in members))
@@ -56,7 +56,7 @@ class GroupCommands:
         ]
 
     @handler
-    async def _group_members(self, asked: ListMemberships) -> Sequence[GroupMember]:
+    async def _group_members(self, request: ListMemberships) -> Sequence[GroupMember]:
         return [_member(agent) for agent in self._deps.registry.agents()]
 
     def _existing(self, group: str) -> str:
@@ -65,38 +65,38 @@ class GroupCommands:
         return group
 
     @handler
-    async def _group_agents(self, asked: ListGroupAgents) -> Sequence[GroupMember]:
-        group = self._existing(asked.group)
+    async def _group_agents(self, request: ListGroupAgents) -> Sequence[GroupMember]:
+        group = self._existing(request.group)
         agents = self._deps.registry.agents()
         return [_member(agent) for agent in agents if group in _groups_of(agent)]
 
     @handler
-    async def _group_files(self, asked: ListGroupFiles) -> Sequence[SentFile]:
-        files = self._deps.shared.group_store.files_of(self._existing(asked.group))
+    async def _group_files(self, request: ListGroupFiles) -> Sequence[SentFile]:
+        files = self._deps.shared.group_store.files_of(self._existing(request.group))
         return [SentFile(name, md5) for name, md5 in files]
 
     @handler
-    async def _group_left_out(self, asked: ListLeftOutFiles) -> Sequence[LeftOutFile]:
-        left_out = self._deps.shared.group_store.left_out_of(self._existing(asked.group))
+    async def _group_left_out(self, request: ListLeftOutFiles) -> Sequence[LeftOutFile]:
+        left_out = self._deps.shared.group_store.left_out_of(self._existing(request.group))
         return [LeftOutFile(name, why) for name, why in left_out]
 
     @handler
-    async def _group_synced(self, asked: ShowGroupSync) -> GroupSync:
-        identity = agent_id(asked.id)
+    async def _group_synced(self, request: ShowGroupSync) -> GroupSync:
+        identity = agent_id(request.id)
         return GroupSync(self._deps.has_present_files(self._deps.agent(identity)))
 
     @handler
-    async def _agent_groups(self, asked: ShowMembership) -> GroupMember:
-        return _member(self._deps.agent(agent_id(asked.id)))
+    async def _agent_groups(self, request: ShowMembership) -> GroupMember:
+        return _member(self._deps.agent(agent_id(request.id)))
 
     @handler
-    async def _add_group(self, asked: AddGroup) -> Acknowledged:
-        await self._deps.shared.changes.create_group(asked.group, asked.asked_by)
+    async def _add_group(self, request: AddGroup) -> Acknowledged:
+        await self._deps.shared.changes.create_group(request.group, request.asked_by)
         return Acknowledged()
 
     @handler
-    async def _remove_group(self, asked: RemoveGroup) -> Acknowledged:
-        group = asked.group
+    async def _remove_group(self, request: RemoveGroup) -> Acknowledged:
+        group = request.group
         await self._deps.shared.changes.remove_group(group)
         for agent in self._deps.registry.agents():
             if group in agent.groups:
@@ -104,12 +104,12 @@ class GroupCommands:
         return Acknowledged()
 
     @handler
-    async def _assign_group(self, asked: AssignGroup) -> AssignedGroups:
-        identity = agent_id(asked.id)
+    async def _assign_group(self, request: AssignGroup) -> AssignedGroups:
+        identity = agent_id(request.id)
         if identity == answers.MANAGER_ID:
             raise Refused("Action not available for Manager (agent 000)", 1703)
         self._deps.agent(identity)
-        group, is_alone = self._existing(asked.group), asked.replace
+        group, is_alone = self._existing(request.group), request.replace
 
         def change(groups: tuple[str, ...]) -> tuple[str, ...]:
             before = groups or (DEFAULT_GROUP,)
@@ -124,10 +124,10 @@ class GroupCommands:
         return AssignedGroups(agent.groups)
 
     @handler
-    async def _unassign_group(self, asked: UnassignGroup) -> UnassignedGroups:
-        identity = agent_id(asked.id)
+    async def _unassign_group(self, request: UnassignGroup) -> UnassignedGroups:
+        identity = agent_id(request.id)
         self._deps.agent(identity)
-        group = asked.group or None
+        group = request.group or None
         removed: tuple[str, ...] = ()
 
         def change(groups: tuple[str, ...]) -> tuple[str, ...]:

@@ -30,19 +30,19 @@ class LeadershipCommands:
         self._clock = clock
 
     @handler
-    async def _step_down(self, asked: StepDown) -> MasterChange:
-        return await self._deps.dispatcher.ask_master(
-            HandOverLease(asked.former or self._deps.lease.holder())
+    async def _step_down(self, request: StepDown) -> MasterChange:
+        return await self._deps.dispatcher.call_master(
+            HandOverLease(request.former or self._deps.lease.holder())
         )
 
     @handler
-    async def _terms(self, asked: ListTerms) -> Sequence[MasterTerm]:
+    async def _terms(self, request: ListTerms) -> Sequence[MasterTerm]:
         return await read_terms(self._deps.link)
 
     @handler
-    async def _hand_over(self, asked: HandOverLease) -> MasterChange:
+    async def _hand_over(self, request: HandOverLease) -> MasterChange:
         former = self._require_lease()
-        meant = asked.former or former
+        meant = request.former or former
         if meant != former:
             return MasterChange(meant, former)
         others = [name for name in self._candidates() if name != former]
@@ -60,8 +60,8 @@ class LeadershipCommands:
         return await self._new_master(former)
 
     @handler
-    async def _promote(self, asked: PromoteNode) -> MasterChange:
-        node, former = asked.node, self._require_lease()
+    async def _promote(self, request: PromoteNode) -> MasterChange:
+        node, former = request.node, self._require_lease()
         if node == former:
             return MasterChange(former, former)
         if not self._deps.presence.is_live(node):

@@ -21,11 +21,11 @@ from garrison.config.protected import refused_commands
 from garrison.config.sections import agent as agent_sections
 from garrison.config.sections.log_pattern import BadPattern, LogPattern, slow_line
 from garrison.config.sections.manager import read_labels
-from garrison.config.sections.reading import Faults, Section
+from garrison.config.sections.reading import Diagnostics, Section
 from garrison.config.sections.scans import is_scan_section, with_scan_section
 from garrison.config.unused import AGENT_SECTIONS
 from garrison.config.xml import XmlElement, decode_xml
-from garrison.core.errors import ConfigError, Fault
+from garrison.core.errors import ConfigError, Diagnostic
 from garrison.core.log import printable
 
 MAX_PATTERN_BYTES = 20480
@@ -61,7 +61,7 @@ class AgentIdentity:
 class InvalidAgentConf(ConfigError):
     """The file has errors; `section` is the name that the agent reports to the manager."""
 
-    def __init__(self, section: str, faults: list[Fault]) -> None:
+    def __init__(self, section: str, faults: list[Diagnostic]) -> None:
         super().__init__(faults)
         self.section = section
 
@@ -103,12 +103,12 @@ def _alternative(part: str, text: str) -> bool:
 
 def apply(
     config: AgentConfig, text: str, identity: AgentIdentity, path: str
-) -> tuple[AgentConfig, tuple[Fault, ...]]:
+) -> tuple[AgentConfig, tuple[Diagnostic, ...]]:
     """`config` with the options in `text` for this agent, and warnings. Raises `InvalidAgentConf` for errors."""
     return _apply(config, text, identity, path)
 
 
-def check(text: str, path: str, commands: Mapping[str, Any] | None = None) -> tuple[Fault, ...]:
+def check(text: str, path: str, commands: Mapping[str, Any] | None = None) -> tuple[Diagnostic, ...]:
     """The warnings of all blocks of the file. Raises `InvalidAgentConf` for errors.
 
     `commands` are the rules for commands of the API's configuration; see `protected.refused_commands`.
@@ -124,7 +124,7 @@ def check(text: str, path: str, commands: Mapping[str, Any] | None = None) -> tu
     return warnings
 
 
-def _wrong_patterns(sections: Iterable[XmlElement], path: str) -> list[Fault]:
+def _wrong_patterns(sections: Iterable[XmlElement], path: str) -> list[Diagnostic]:
     """Errors for the patterns of log sources that are invalid or can block stock agents."""
     elements = (
         element
@@ -143,24 +143,24 @@ def _is_pcre2(element: XmlElement) -> bool:
     return element.name in ("multiline_regex", "filter")
 
 
-def _pattern_fault(element: XmlElement, path: str) -> Fault | None:
+def _pattern_fault(element: XmlElement, path: str) -> Diagnostic | None:
     try:
         LogPattern(element.text)
     except BadPattern as error:
         found = f"<{element.name}> has an invalid pattern: {error}"
-        return Fault(path=path, line=element.line, found=found, expected="expected a PCRE2 expression")
+        return Diagnostic(path=path, line=element.line, found=found, expected="expected a PCRE2 expression")
     line = slow_line(element.text)
     if not line:
         return None
     found = f"the pattern of <{element.name}> can block an agent with lines such as '{line}...'"
     expected = "avoid a repetition inside of another one, such as (a+)+"
-    return Fault(path=path, line=element.line, found=found, expected=expected)
+    return Diagnostic(path=path, line=element.line, found=found, expected=expected)
 
 
 def _apply(
     config: AgentConfig, text: str, identity: AgentIdentity | None, path: str
-) -> tuple[AgentConfig, tuple[Fault, ...]]:
-    faults = Faults(path)
+) -> tuple[AgentConfig, tuple[Diagnostic, ...]]:
+    faults = Diagnostics(path)
     try:
         document = decode_xml(text, path)
     except ConfigError as error:
@@ -181,7 +181,7 @@ def _apply(
     return config, faults.warnings
 
 
-def _is_for(block: XmlElement, identity: AgentIdentity | None, faults: Faults) -> bool:
+def _is_for(block: XmlElement, identity: AgentIdentity | None, faults: Diagnostics) -> bool:
     """True when all attributes match the agent. Every block matches the `identity` None."""
     subjects: dict[str, str] = {}
     if identity is not None:
@@ -200,7 +200,7 @@ def _is_for(block: XmlElement, identity: AgentIdentity | None, faults: Faults) -
     return is_for
 
 
-def _with_block(config: AgentConfig, block: XmlElement, faults: Faults, wrong: set[str]) -> AgentConfig:
+def _with_block(config: AgentConfig, block: XmlElement, faults: Diagnostics, wrong: set[str]) -> AgentConfig:
     """`config` with the block's sections; the names of those with errors go into `wrong`."""
     if block.text:
         found = "<agent_config> has text outside of its sections"

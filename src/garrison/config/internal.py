@@ -12,7 +12,7 @@ from dataclasses import fields, replace
 from typing import Any
 
 from garrison.config.model import InternalOptions
-from garrison.config.sections.reading import Faults, whole
+from garrison.config.sections.reading import Diagnostics, whole
 from garrison.core.log import printable
 
 LOCAL_FILE = "local_internal_options.conf"
@@ -89,7 +89,7 @@ UNUSED = {
 
 
 def override(
-    options: InternalOptions, text: str, faults: Faults, *, warns_unused: bool = False
+    options: InternalOptions, text: str, faults: Diagnostics, *, warns_unused: bool = False
 ) -> InternalOptions:
     """`options` with the values in `text`. `warns_unused` adds warnings about options without effect."""
     changes: dict[str, Any] = {}
@@ -116,7 +116,7 @@ def override(
     return changed
 
 
-def _number(name: str, text: str, bounds: tuple[int, int], line: int, faults: Faults) -> int | None:
+def _number(name: str, text: str, bounds: tuple[int, int], line: int, faults: Diagnostics) -> int | None:
     number = whole(text)
     if number is None or not bounds[0] <= number <= bounds[1]:
         expected = f"expected a whole number from {bounds[0]} to {bounds[1]}"

@@ -16,7 +16,7 @@ from garrison.config.sections.scans import ScansConfig
 Protocol = Literal["tcp", "udp"]
 
 
-class JournalMode(IntEnum):
+class WalMode(IntEnum):
     """The values of `garrison.event_journal`."""
 
     OFF = 0
@@ -256,7 +256,7 @@ class LabelConfig:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class JournalFilterConfig:
+class JournaldFilterConfig:
     """One `<filter>` of the journal: an expression that a field must match."""
 
     field: str
@@ -288,7 +288,7 @@ class LocalfileConfig:
     multiline_match: str = "start"
     multiline_replace: str = "no-replace"
     multiline_timeout_s: int = 5
-    filters: tuple[JournalFilterConfig, ...] = ()
+    filters: tuple[JournaldFilterConfig, ...] = ()
     line: int = 0
 
 

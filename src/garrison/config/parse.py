@@ -28,11 +28,11 @@ from garrison.config.sections import manager as manager_sections
 from garrison.config.sections.cluster import read_cluster
 from garrison.config.sections.feeds import read_feeds
 from garrison.config.sections.history import read_history
-from garrison.config.sections.reading import Faults, Section, warn_attributes
+from garrison.config.sections.reading import Diagnostics, Section, warn_attributes
 from garrison.config.sections.response import read_agent_responding, read_responding
 from garrison.config.sections.scans import ScansConfig, is_scan_section, with_scan_section
 from garrison.config.xml import XmlElement, decode_xml
-from garrison.core.errors import ConfigError, Fault
+from garrison.core.errors import ConfigError, Diagnostic
 from garrison.core.log import printable
 
 ROOT = "ossec_config"
@@ -49,7 +49,7 @@ class Parsed(Generic[T]):
     """A configuration, its warnings, and the number of options in its text."""
 
     config: T
-    warnings: tuple[Fault, ...]
+    warnings: tuple[Diagnostic, ...]
     options: int = 0
 
 
@@ -75,7 +75,7 @@ def parse_manager(
 
     `pushed` layers override the node's own text, and later layers override earlier ones. Messages name their origin.
     """
-    faults = Faults(path)
+    faults = Diagnostics(path)
     sections = _Sections(decode_xml(text, path), faults)
     layers = [_layer(each) for each in pushed]
 
@@ -143,7 +143,7 @@ def _closed_listeners(remotes: Sequence[RemoteConfig]) -> list[str]:
 
 
 def _layer(pushed: PushedLayer) -> _Sections:
-    faults = Faults(pushed.origin)
+    faults = Diagnostics(pushed.origin)
     document = decode_xml(pushed.text, pushed.origin)
     report_forbidden(pushed, document, faults)
     return _Sections(
@@ -155,7 +155,7 @@ def _check_listeners(
     remotes: list[tuple[Section, RemoteConfig]],
     auth_sections: list[Section],
     auth: AuthConfig,
-    faults: Faults,
+    faults: Diagnostics,
 ) -> None:
     """Check that there is at most one secure listener, and that enrollment has its own port."""
     secure = [(section, remote) for section, remote in remotes if remote.connection == "secure"]
@@ -175,7 +175,7 @@ def parse_agent(
     text: str, path: str = "etc/ossec.conf", internal: Mapping[str, str] | None = None
 ) -> Parsed[AgentConfig]:
     """An agent's own configuration, without the options of its groups (`agent_conf.apply`)."""
-    faults = Faults(path)
+    faults = Diagnostics(path)
     sections = _Sections(decode_xml(text, path), faults)
     localfiles = [agent_sections.read_localfile(section) for section in sections.take("localfile")]
     scans = ScansConfig()
@@ -197,7 +197,7 @@ def parse_agent(
 class _Sections:
     """The sections of one file by name. `finish` reports those that were not read."""
 
-    def __init__(self, document: XmlElement, faults: Faults) -> None:
+    def __init__(self, document: XmlElement, faults: Diagnostics) -> None:
         self.faults = self._faults = faults
         self._sections: list[Section] = []
         self._taken: set[str] = set()
@@ -249,16 +249,16 @@ class _Sections:
                 self._faults.add(element.line, found, f"<{ROOT}> allows only {known}")
 
 
-def _internal(texts: Mapping[str, str] | None, faults: Faults) -> InternalOptions:
+def _internal(texts: Mapping[str, str] | None, faults: Diagnostics) -> InternalOptions:
     options = InternalOptions()
     for path, text in (texts or {}).items():
-        own = Faults(path)
+        own = Diagnostics(path)
         options = override(options, text, own, warns_unused=PurePath(path).name == LOCAL_FILE)
         faults.include(own)
     return options
 
 
-def _parsed(config: T, faults: Faults, options: int) -> Parsed[T]:
+def _parsed(config: T, faults: Diagnostics, options: int) -> Parsed[T]:
     if faults.errors:
         raise ConfigError(sorted(faults.all, key=lambda fault: (fault.path, fault.line)))
     return Parsed(config=config, warnings=faults.warnings, options=options)

@@ -20,7 +20,7 @@ from typing import Any
 from urllib.parse import unquote
 
 from garrison.config.xml import XmlElement
-from garrison.core.errors import Fault
+from garrison.core.errors import Diagnostic
 from garrison.core.log import printable
 
 PROGRAMS = frozenset({"cluster/engine_path", "global/smtp_server", "integration/name"})
@@ -74,7 +74,7 @@ def protected_values(sections: Iterable[XmlElement]) -> frozenset[tuple[str, str
 
 def refused_settings(
     sections: Iterable[XmlElement], path: str, home: str = "", known: Collection[tuple[str, str]] = ()
-) -> list[Fault]:
+) -> list[Diagnostic]:
     """Errors for options that name a program, a path outside of the folder `home`, or another cluster.
 
     `known` values may stay, because the node's own file has them already. Without `home` a path must be relative.
@@ -88,7 +88,7 @@ def refused_settings(
             has_secret = option in {*MEMBERSHIP, BUCKET, MESSAGE_URL}
             shown = "" if has_secret else f": {printable(value, _SHOWN_CHARS)}"
             found.append(
-                Fault(
+                Diagnostic(
                     path=path,
                     line=element.line,
                     found=f"<{name}> of <{section}> names {_named_by(option)}{shown}",
@@ -138,7 +138,7 @@ def _is_inside(path: str, home: str) -> bool:
     return not parts.is_absolute() or (bool(home) and parts.is_relative_to(home))
 
 
-def refused_commands(sections: Iterable[XmlElement], path: str, rules: Mapping[str, Any]) -> list[Fault]:
+def refused_commands(sections: Iterable[XmlElement], path: str, rules: Mapping[str, Any]) -> list[Diagnostic]:
     """Errors for the commands that `rules` do not allow.
 
     The rules are those of api.yaml: `{"localfile": {"allow": false, "exceptions": ["df -P"]}, "wodle_command": ...}`.
@@ -155,7 +155,7 @@ def refused_commands(sections: Iterable[XmlElement], path: str, rules: Mapping[s
         for element in section.children:
             if element.name.lower() == "command" and element.text not in rule.get("exceptions", ()):
                 found.append(
-                    Fault(
+                    Diagnostic(
                         path=path,
                         line=element.line,
                         found=f"the command '{printable(element.text, _SHOWN_CHARS)}' is not allowed",

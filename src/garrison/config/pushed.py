@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from garrison.config.protected import refused_settings
-from garrison.config.sections.reading import Faults
+from garrison.config.sections.reading import Diagnostics
 from garrison.config.settings import is_secret
 from garrison.config.xml import XmlElement
 from garrison.core.log import printable
@@ -55,7 +55,7 @@ def sections_of(document: XmlElement) -> list[XmlElement]:
     ]
 
 
-def report_forbidden(layer: PushedLayer, document: XmlElement, faults: Faults) -> None:
+def report_forbidden(layer: PushedLayer, document: XmlElement, faults: Diagnostics) -> None:
     """Add an error for everything that cannot be pushed."""
     if len(layer.text.encode("utf-8", "surrogatepass")) > MAX_BYTES:
         faults.add(0, "the text is too long", f"at most {MAX_BYTES} bytes are allowed")
@@ -73,7 +73,7 @@ def report_forbidden(layer: PushedLayer, document: XmlElement, faults: Faults) -
         faults.add(fault.line, fault.found, fault.expected)
 
 
-def _check_auth(section: XmlElement, faults: Faults) -> None:
+def _check_auth(section: XmlElement, faults: Diagnostics) -> None:
     for option in section.children:
         if option.name not in AUTH_OPTIONS:
             found = (

@@ -16,7 +16,7 @@ from garrison.config.model import AgentConfig, ManagerConfig
 from garrison.config.parse import Kind, Parsed, kind_of, parse_agent, parse_manager
 from garrison.config.pushed import PushedLayer, origin_of
 from garrison.config.xml import MAX_BYTES
-from garrison.core.errors import ConfigError, Fault
+from garrison.core.errors import ConfigError, Diagnostic
 
 T = TypeVar("T")
 
@@ -35,7 +35,7 @@ class Loaded(Generic[T]):
     """
 
     config: T
-    warnings: tuple[Fault, ...]
+    warnings: tuple[Diagnostic, ...]
     digest: str
     files: tuple[str, ...] = ()
     options: int = 0
@@ -143,13 +143,13 @@ def _read(path: Path) -> tuple[str, str]:
         return _COMMENT.sub(_as_utf8, content).decode(), hashlib.sha256(content).hexdigest()
     except UnicodeDecodeError as error:
         line = error.object[: error.start].count(b"\n") + 1
-        fault = Fault(
+        fault = Diagnostic(
             path=str(path), line=line, found="the file is not UTF-8 text", expected="save it as UTF-8"
         )
         raise ConfigError([fault]) from error
     except OSError as error:
         found = f"the file cannot be read: {error.strerror or error}"
-        fault = Fault(path=str(path), line=0, found=found, expected="")
+        fault = Diagnostic(path=str(path), line=0, found=found, expected="")
         raise ConfigError([fault]) from error
 
 

@@ -11,7 +11,7 @@ from garrison.config.protected import protected_values, refused_commands, refuse
 from garrison.config.reader import load_layers, load_manager, load_text
 from garrison.config.sections.reading import unrepaired
 from garrison.config.xml import XmlElement, decode_xml
-from garrison.core.errors import ConfigError, Fault, Refused
+from garrison.core.errors import ConfigError, Diagnostic, Refused
 
 MAX_SHOWN_FAULTS = 20
 """Diagnostics in the answer to an upload."""
@@ -69,7 +69,7 @@ def _known(home: Home) -> frozenset[tuple[str, str]]:
         return frozenset()
 
 
-def short_text(faults: Iterable[Fault]) -> str:
+def short_text(faults: Iterable[Diagnostic]) -> str:
     """The first errors, one on each line; warnings only when there are no errors."""
     every = list(faults)
     errors = [str(fault) for fault in every if not fault.is_warning] or [str(fault) for fault in every]

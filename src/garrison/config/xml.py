@@ -17,7 +17,7 @@ from typing import Any
 from xml.parsers import expat
 from xml.sax.saxutils import escape, quoteattr
 
-from garrison.core.errors import ConfigError, Fault
+from garrison.core.errors import ConfigError, Diagnostic
 from garrison.core.log import printable
 
 MAX_BYTES = 1024 * 1024
@@ -176,7 +176,7 @@ def _hint(found: str, still_open: list[XmlElement], text: str) -> str:
 
 
 def _fault(path: str, line: int, found: str, expected: str) -> ConfigError:
-    return ConfigError([Fault(path=path, line=line, found=found, expected=expected)])
+    return ConfigError([Diagnostic(path=path, line=line, found=found, expected=expected)])
 
 
 def encode_element(element: XmlElement, indent: str = "") -> str:

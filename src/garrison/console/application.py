@@ -19,7 +19,7 @@ from garrison.console.agents.bulk_runner import BulkOrders
 from garrison.console.answer_cache import AnswerCache
 from garrison.console.assets import PREFIX, by_path
 from garrison.console.languages import NAMES, ReaderLocale, chosen, zone_of
-from garrison.console.page import File, Outcome, Page, PageRoute, PageRouter, Redirect, own_path
+from garrison.console.page import File, Outcome, Page, PageRoute, PageRouter, Redirect, safe_local_path
 from garrison.console.ports import ApiAnswer, ApiCall, ApiFault, AskApi, fault_of
 from garrison.console.render import environment, rendered
 from garrison.console.session import RIGHTS_S, BrowserSession, BrowserSessions, error_message
@@ -134,7 +134,7 @@ class Console:
         if session is None:
             return self._to_login(context)
         if request.path == "/login":
-            return _go(own_path(FormFields(request.query)["next"]))
+            return _go(safe_local_path(FormFields(request.query)["next"]))
         if request.path == "/logout" and request.method == "POST":
             self.sessions.end(session)
             return _go("/login", (("Set-Cookie", self._set_cookie("", 0)),))
@@ -167,7 +167,7 @@ class Console:
         """Redirect to the log-in page, which later returns to the requested page."""
         request = context.request
         if request.path == "/login":
-            values = {"next": own_path(FormFields(request.query)["next"]), "fault": None, "user": ""}
+            values = {"next": safe_local_path(FormFields(request.query)["next"]), "fault": None, "user": ""}
             return self._page(context, Page("login.html", values))
         wanted = (
             f"?{urlencode({'next': request.here})}" if request.method == "GET" and request.here != "/" else ""
@@ -175,7 +175,7 @@ class Console:
         return _go(f"/login{wanted}")
 
     async def _log_in(self, context: RequestContext, form: FormFields) -> Response:
-        name, wanted = form["user"], own_path(form["next"])
+        name, wanted = form["user"], safe_local_path(form["next"])
         basic = base64.b64encode(f"{name}:{form.raw('password')}".encode()).decode()
         call = ApiCall(
             method="POST",
@@ -324,14 +324,14 @@ def _prefer(form: FormFields, secure: str) -> Response:
         for name, value, known in kept
         if value in known
     )
-    return _go(own_path(form["next"]), headers)
+    return _go(safe_local_path(form["next"]), headers)
 
 
 def _path_of(url: str) -> str:
     """Return path and query of an address, or an empty text."""
     _, _, rest = url.partition("://")
     _, slash, path = rest.partition("/")
-    return own_path(f"/{path}") if slash else ""
+    return safe_local_path(f"/{path}") if slash else ""
 
 
 def _go(path: str, headers: tuple[tuple[str, str], ...] = ()) -> Response:

@@ -60,7 +60,7 @@ def page_route(line: str, handler: Handler) -> PageRoute:
     return PageRoute(method, re.compile("/".join(parts)), handler)
 
 
-def own_path(path: str) -> str:
+def safe_local_path(path: str) -> str:
     """Return the path if it belongs to this console, else the first page."""
     good = (
         path.startswith("/")

@@ -141,7 +141,7 @@ class Visit:
         kind = "" if body is None else OCTETS if isinstance(body, bytes) else JSON
         answer = await self.send(method, path, query_text(query), content, kind)
         values = values_of(answer)
-        _demand_success(values)
+        _require_success(values)
         return values
 
     async def replace(
@@ -150,7 +150,7 @@ class Visit:
         """Upload a file that contained `was` (None: it did not exist). Raises `ApiFault` 412 if it has changed since."""
         only_if = ("if-none-match", "*") if was is None else ("if-match", f'"{digest(was)}"')
         answer = await self.send("PUT", path, query_text(query), content, content_type, (only_if,))
-        _demand_success(values_of(answer))
+        _require_success(values_of(answer))
 
     async def raw(self, path: str, **query: Any) -> bytes:
         """Return the bytes of a file."""
@@ -236,7 +236,7 @@ def _data(answer: ApiAnswer, encoding: str) -> Any:
     return values.get("data", values) if isinstance(values, dict) else values
 
 
-def _demand_success(values: Any) -> None:
+def _require_success(values: Any) -> None:
     """Raise the first failure of a list without any success."""
     if not isinstance(values, dict) or values.get("error") != 1:
         return

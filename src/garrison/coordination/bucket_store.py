@@ -65,7 +65,14 @@ from garrison.coordination.stream_reader import (
     without_ghosts,
 )
 from garrison.coordination.stream_writer import Message, store_messages
-from garrison.core.errors import Conflict, EngineAway, FabricError, KeyTaken, PeerError, WrongRevision
+from garrison.core.errors import (
+    ClusterUnavailable,
+    Conflict,
+    CoordinationError,
+    KeyTaken,
+    PeerError,
+    WrongRevision,
+)
 from garrison.core.tasks import Stop, first_of, start
 
 if TYPE_CHECKING:
@@ -138,9 +145,9 @@ class EngineBucket:
 
     def _subject(self, key: str, value: bytes = b"") -> str:
         if not 0 < len(key.encode("utf-8", "surrogatepass")) <= MAX_KEY_BYTES:
-            raise FabricError("the key is empty or too long")
+            raise CoordinationError("the key is empty or too long")
         if len(value) > MAX_VALUE_BYTES:
-            raise FabricError(f"{len(value)} bytes are more than {MAX_VALUE_BYTES}")
+            raise CoordinationError(f"{len(value)} bytes are more than {MAX_VALUE_BYTES}")
         if key.startswith(UNWATCHED):
             return f"{self._prefix}unwatched.{escape(key.removeprefix(UNWATCHED))}"
         return self._prefix + escape(key)
@@ -162,7 +169,7 @@ class EngineBucket:
                 if message is not None and not _is_tombstone(message.headers):
                     raise KeyTaken(key) from None
                 expected = message.seq or 0 if message is not None else 0
-        raise EngineAway(f"creating in {self._name}: others kept creating and deleting the same key")
+        raise ClusterUnavailable(f"creating in {self._name}: others kept creating and deleting the same key")
 
     async def put(self, key: str, value: bytes) -> int:
         return await self._write(self._subject(key, value), value, {})
@@ -189,7 +196,7 @@ class EngineBucket:
 
     async def write(self, writes: Sequence[BucketWrite]) -> list[int]:
         if not 0 < len(writes) <= MAX_TOGETHER:
-            raise FabricError(f"{len(writes)} keys cannot be written together")
+            raise CoordinationError(f"{len(writes)} keys cannot be written together")
         messages = [self._message(write) for write in writes]
         for pause_s in _CONFLICT_PAUSES_S:
             try:
@@ -199,7 +206,7 @@ class EngineBucket:
                 await asyncio.sleep(pause_s)
             else:
                 return list(range(last - len(writes) + 1, last + 1))
-        raise EngineAway(f"writing to {self._name}: others kept writing to the same keys")
+        raise ClusterUnavailable(f"writing to {self._name}: others kept writing to the same keys")
 
     def _message(self, write: BucketWrite) -> Message:
         headers = {_EXPECTED: str(write.revision)}
@@ -226,7 +233,7 @@ class EngineBucket:
         """The message's sequence. The messages of `before` are stored with it, directly before it."""
         try:
             revision = await self._try_write(subject, value, headers, before)
-        except EngineAway:
+        except ClusterUnavailable:
             self._connection.note_write(was_taken=False)
             raise
         self._connection.note_write(was_taken=True)
@@ -296,7 +303,7 @@ class EngineBucket:
                 async with aclosing(self._follow(session, stop, since)) as changes:
                     async for change in without_ghosts(changes, delivered, present):
                         yield change
-            except EngineAway as error:
+            except ClusterUnavailable as error:
                 log.debug("Watching %s: %s", self._name, error)
             if not await self._connection.pause_before_retry(stop):
                 return

@@ -16,7 +16,7 @@ from garrison.coordination.escape import escape, unescape
 from garrison.coordination.link import Answer, check_size
 from garrison.coordination.session import EngineSession
 from garrison.core.clock import Clock
-from garrison.core.errors import EngineAway, PeerError, Refused
+from garrison.core.errors import ClusterUnavailable, PeerError, Refused
 from garrison.core.limits.rate import RateLimit
 from garrison.core.log import printable
 from garrison.core.tasks import TaskSet
@@ -106,7 +106,7 @@ class CallServer:
             envelope = calls.encode_answer(data)
         except Refused as refusal:
             envelope = calls.encode_refusal(refusal)
-        except EngineAway as error:
+        except ClusterUnavailable as error:
             log.warning("The call %s did not finish: %s", command, error)
             envelope = calls.encode_failure(
                 "the cluster engine did not answer it; a change may still take effect"

@@ -12,7 +12,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from garrison.coordination.escape import escape
-from garrison.core.errors import FabricError, PeerError, Refused
+from garrison.core.errors import CoordinationError, PeerError, Refused
 from garrison.core.log import printable
 from garrison.core.rpc import decode, encode
 
@@ -30,7 +30,7 @@ class CallRefusal(Struct, frozen=True, forbid_unknown_fields=True):
 def subject(node: str, command: str) -> str:
     """The subject for calls of `command` at `node`."""
     if not node or not command:
-        raise FabricError("a call needs a node and a command")
+        raise CoordinationError("a call needs a node and a command")
     return f"node.{escape(node)}.{escape(command)}"
 
 
@@ -55,12 +55,12 @@ def encode_failure(text: str) -> bytes:
 
 
 def decode_reply(envelope: bytes) -> bytes:
-    """The answer. Raises the `Refused` or the `FabricError` of the envelope, or `PeerError`."""
+    """The answer. Raises the `Refused` or the `CoordinationError` of the envelope, or `PeerError`."""
     kind, rest = envelope[:1], envelope[1:]
     if kind == b"+":
         return rest
     if kind == b"!":
-        raise FabricError(f"the other node failed: {printable(rest)}")
+        raise CoordinationError(f"the other node failed: {printable(rest)}")
     if kind != b"-":
         raise PeerError("an answer of unknown kind")
     refusal = decode(rest, CallRefusal)

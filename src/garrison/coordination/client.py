@@ -25,7 +25,7 @@ from garrison.coordination.escape import escape, unescape
 from garrison.coordination.file_store import EngineFiles
 from garrison.coordination.link import Answer, Bucket, FileStore, check_size
 from garrison.coordination.session import EngineSession
-from garrison.core.errors import EngineAway, FabricError, NodeAway, PeerError
+from garrison.core.errors import ClusterUnavailable, CoordinationError, NodeUnavailable, PeerError
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, first_of
 
@@ -107,7 +107,7 @@ class EngineLink(EngineConnection):
             info = await session.streams.stream_info(stream)
             await session.streams.update_stream(info.config.evolve(num_replicas=replicas))
 
-    async def lead_elsewhere(self, bucket: str) -> None:
+    async def transfer_leadership(self, bucket: str) -> None:
         if len(self._members) < 3:
             return
         session, stream = self.session(), f"KV_{_checked_name(bucket)}"
@@ -150,7 +150,7 @@ class EngineLink(EngineConnection):
                 finally:
                     if not session.lost.is_set():
                         await _unsubscribe(subscription)
-            except EngineAway as error:
+            except ClusterUnavailable as error:
                 log.debug("Subscription to %s: %s", subject, error)
             await self.pause_before_retry(stop)
 
@@ -168,15 +168,19 @@ class EngineLink(EngineConnection):
                     subject = calls.issued_subject(node, command)
                     message = await self._request(session, subject, data, timeout_s)
             except nats.errors.NoRespondersError as error:
-                raise NodeAway(f"node {printable(node)} is not there") from error
+                raise NodeUnavailable(f"node {printable(node)} is not there") from error
             except nats.errors.TimeoutError as error:
                 if session.lost.is_set():
                     raise
-                raise NodeAway(f"node {printable(node)} did not answer within {timeout_s} s") from error
+                raise NodeUnavailable(
+                    f"node {printable(node)} did not answer within {timeout_s} s"
+                ) from error
         try:
             return calls.decode_reply(message.data)
         except PeerError as error:
-            raise FabricError(f"node {printable(node)} sent an invalid answer: {error.reason}") from error
+            raise CoordinationError(
+                f"node {printable(node)} sent an invalid answer: {error.reason}"
+            ) from error
 
     async def _request(self, session: EngineSession, subject: str, data: bytes, timeout_s: float) -> Msg:
         return await session.wait_for(session.client.request(subject, data, timeout=timeout_s), timeout_s + 1)
@@ -215,5 +219,5 @@ async def _unsubscribe(subscription: Any) -> None:
 
 def _checked_name(name: str) -> str:
     if not _NAME.fullmatch(name):
-        raise FabricError("a bucket's name has 1 to 64 letters, digits, _ or -")
+        raise CoordinationError("a bucket's name has 1 to 64 letters, digits, _ or -")
     return name

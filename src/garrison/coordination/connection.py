@@ -1,7 +1,7 @@
 """One node's connection to the cluster engine, through whichever member it reaches.
 
 `run` connects to the own member or the nearest one, with growing pauses and jitter, and logs each change with its
-reason. Operations use the present session and fail at once with `EngineAway` when there is none. Watches and
+reason. Operations use the present session and fail at once with `ClusterUnavailable` when there is none. Watches and
 subscriptions wait for the next session.
 """
 
@@ -28,7 +28,7 @@ from garrison.coordination.transfer import Transfers
 from garrison.core.clock import Clock
 from garrison.core.connect import race
 from garrison.core.entropy import Entropy
-from garrison.core.errors import EngineAway, FabricError
+from garrison.core.errors import ClusterUnavailable, CoordinationError
 from garrison.core.limits.rate import RateLimit
 from garrison.core.tasks import Backoff, Stop, first_of, pause, start
 
@@ -150,7 +150,7 @@ class EngineConnection:
             self._use(session)
             await first_of(session.lost.wait(), stop.wait())
             return True
-        except FabricError as error:
+        except CoordinationError as error:
             log.warning("The cluster engine at %s cannot be used: %s", session.member, error)
             return False
         finally:
@@ -209,13 +209,13 @@ class EngineConnection:
         return self._session.member if self._session is not None else None
 
     def session(self) -> EngineSession:
-        """The present session; `EngineAway` while no member is reached."""
+        """The present session; `ClusterUnavailable` while no member is reached."""
         if self._session is None or self._session.lost.is_set():
-            raise EngineAway("no member of the cluster engine is reachable")
+            raise ClusterUnavailable("no member of the cluster engine is reachable")
         return self._session
 
     def client(self) -> Client:
-        """The client library's connection; `EngineAway` while no member is reached."""
+        """The client library's connection; `ClusterUnavailable` while no member is reached."""
         return self.session().client
 
     async def wait_session(self, stop: Stop) -> bool:

@@ -17,20 +17,20 @@ from msgspec.structs import replace
 from garrison.coordination.lease import Lease
 from garrison.coordination.link import ClusterLink
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, GarrisonError, NodeAway, PeerError, Refused
+from garrison.core.errors import CoordinationError, GarrisonError, NodeUnavailable, PeerError, Refused
 from garrison.core.log import printable
 from garrison.core.rpc import (
     TABLE,
     A,
     Document,
-    Question,
-    SignedQuestion,
+    Request,
+    SignedRequest,
     Via,
     decode_answer,
+    decode_request,
     encode,
     encode_answer,
     plain,
-    read_question,
 )
 
 MASTER_WITHIN_S = 12.0
@@ -43,7 +43,7 @@ API_CALL = "api_question"
 
 Method = TypeVar("Method", bound=Callable[[Any, Any], Awaitable[Any]])
 
-HANDLERS: dict[object, type[Question[Any]]] = {}
+HANDLERS: dict[object, type[Request[Any]]] = {}
 """Each method with `@handler` -> its question."""
 
 
@@ -69,11 +69,13 @@ class Gathered(NamedTuple, Generic[A]):
     failures: dict[str, GarrisonError]
 
 
-async def gather_answers(asked: Mapping[str, Awaitable[A]]) -> Gathered[A]:
+async def gather_answers(request: Mapping[str, Awaitable[A]]) -> Gathered[A]:
     """Wait for all answers at once. The failure of one does not hide the others."""
     answers: dict[str, A] = {}
     failures: dict[str, GarrisonError] = {}
-    for name, found in zip(asked, await asyncio.gather(*asked.values(), return_exceptions=True), strict=True):
+    for name, found in zip(
+        request, await asyncio.gather(*request.values(), return_exceptions=True), strict=True
+    ):
         if isinstance(found, GarrisonError):
             failures[name] = found
         elif isinstance(found, BaseException):
@@ -83,21 +85,19 @@ async def gather_answers(asked: Mapping[str, Awaitable[A]]) -> Gathered[A]:
     return Gathered(answers, failures)
 
 
-async def ask_over(link: ClusterLink, node: str, question: Question[A], within_s: float | None = None) -> A:
+async def call_node(link: ClusterLink, node: str, request: Request[A], within_s: float | None = None) -> A:
     """Return a node's answer through the engine. `within_s` replaces the time in the question's row.
 
-    `Refused` is the node's refusal, `NodeAway` its absence, `FabricError` its failure or an invalid answer.
+    `Refused` is the node's refusal, `NodeUnavailable` its absence, `CoordinationError` its failure or an invalid answer.
     """
-    row = TABLE[type(question)]
+    row = TABLE[type(request)]
     name, sent = (
-        (API_CALL, ApiEnvelope(row.name, plain(question)))
-        if row.via is Via.API
-        else (row.call_name, question)
+        (API_CALL, ApiEnvelope(row.name, plain(request))) if row.via is Via.API else (row.call_name, request)
     )
     try:
-        return decode_answer(question, await link.call(node, name, encode(sent), within_s or row.within_s))
+        return decode_answer(request, await link.call(node, name, encode(sent), within_s or row.within_s))
     except PeerError as error:
-        raise FabricError(f"node {printable(node)} sent an invalid answer: {error.reason}") from error
+        raise CoordinationError(f"node {printable(node)} sent an invalid answer: {error.reason}") from error
 
 
 class Dispatcher:
@@ -108,8 +108,8 @@ class Dispatcher:
         self.transfers = link.transfers
         self._lease = lease
         self._clock = clock
-        self._handlers: dict[type[Question[Any]], Callable[[Any], Awaitable[Any]]] = {}
-        self._arrivals: dict[type[Question[Any]], Callable[[Any], Awaitable[None]]] = {}
+        self._handlers: dict[type[Request[Any]], Callable[[Any], Awaitable[Any]]] = {}
+        self._arrivals: dict[type[Request[Any]], Callable[[Any], Awaitable[None]]] = {}
 
     def add(self, *owners: object) -> None:
         """Answer questions with the `@handler` methods of these objects from now on."""
@@ -120,44 +120,44 @@ class Dispatcher:
                     if Via.CALL in TABLE[kind].via:
                         self._link.serve(TABLE[kind].call_name, partial(self._answer, kind))
 
-    def add_arrival(self, kind: type[Question[Any]], wait: Callable[[Any], Awaitable[None]]) -> None:
+    def add_arrival(self, kind: type[Request[Any]], wait: Callable[[Any], Awaitable[None]]) -> None:
         """Let `run` call `wait` with such a command after the master's answer, so that a caller reads its own change."""
         self._arrivals[kind] = wait
 
-    def served(self, via: Via) -> dict[str, type[Question[Any]]]:
+    def served(self, via: Via) -> dict[str, type[Request[Any]]]:
         """Return the questions that this node answers on this way, by name."""
         return {TABLE[kind].name: kind for kind in self._handlers if via in TABLE[kind].via}
 
-    async def _answer(self, kind: type[Question[Any]], data: bytes) -> bytes:
-        question = read_question(data, kind)
+    async def _answer(self, kind: type[Request[Any]], data: bytes) -> bytes:
+        question = decode_request(data, kind)
         return encode_answer(question, await self._handlers[kind](question))
 
-    async def ask(self, node: str, question: Question[A], within_s: float | None = None) -> A:
-        """Return the answer of `node`, as `ask_over` does. This node answers itself without the engine."""
+    async def ask(self, node: str, request: Request[A], within_s: float | None = None) -> A:
+        """Return the answer of `node`, as `call_node` does. This node answers itself without the engine."""
         if node != self._link.node_name:
-            return await ask_over(self._link, node, question, within_s)
+            return await call_node(self._link, node, request, within_s)
         # A constructor checks no limits, and the members may come from a caller of the API.
-        answer: A = await self._handlers[type(question)](read_question(encode(question), type(question)))
+        answer: A = await self._handlers[type(request)](decode_request(encode(request), type(request)))
         return answer
 
-    async def ask_all(
-        self, nodes: Iterable[str], question: Question[A], within_s: float | None = None
+    async def call_all(
+        self, nodes: Iterable[str], request: Request[A], within_s: float | None = None
     ) -> Gathered[A]:
         """Ask several nodes at once."""
-        return await gather_answers({node: self.ask(node, question, within_s) for node in nodes})
+        return await gather_answers({node: self.ask(node, request, within_s) for node in nodes})
 
-    async def run(self, question: Question[A], who: str = "?") -> A:
+    async def run(self, request: Request[A], who: str = "?") -> A:
         """Return the answer to a command of the account `who`: the master's for `Via.MASTER`, else this node's."""
-        if isinstance(question, SignedQuestion):
-            question = replace(question, asked_by=who[:128])
-        if TABLE[type(question)].via is Via.MASTER:
-            answer = await self.ask_master(question)
-            if wait := self._arrivals.get(type(question)):
-                await wait(question)
+        if isinstance(request, SignedRequest):
+            request = replace(request, asked_by=who[:128])
+        if TABLE[type(request)].via is Via.MASTER:
+            answer = await self.call_master(request)
+            if wait := self._arrivals.get(type(request)):
+                await wait(request)
             return answer
-        return await self.ask(self._link.node_name, question)
+        return await self.ask(self._link.node_name, request)
 
-    async def ask_master(self, question: Question[A]) -> A:
+    async def call_master(self, request: Request[A]) -> A:
         """Return the master's answer. During an election, wait for the next master and ask that one.
 
         A master that did not answer may have done the work. A later refusal, such as "already exists", says so.
@@ -167,14 +167,14 @@ class Dispatcher:
             holder = self._lease.holder()
             try:
                 if holder is not None:
-                    return await self.ask(holder, question)
+                    return await self.ask(holder, request)
             except Refused as refusal:
                 if refusal.code != NOT_THE_MASTER and silent_master:
                     remark = f"{printable(silent_master)} did not answer an earlier try, and may have carried it out"
                     raise Refused(f"{refusal.message} ({remark})", refusal.code) from refusal
                 if refusal.code != NOT_THE_MASTER or self._clock.monotonic() >= until:
                     raise
-            except NodeAway:
+            except NodeUnavailable:
                 if self._clock.monotonic() >= until:
                     raise
                 silent_master = holder or ""
@@ -187,6 +187,6 @@ class Dispatcher:
             await self._clock.sleep(CHECK_EVERY_S)
 
     def require_master(self) -> None:
-        """Raise `Refused` unless this node is the master. `ask_master` then asks the next master."""
+        """Raise `Refused` unless this node is the master. `call_master` then asks the next master."""
         if not self._lease.is_held():
             raise Refused(f"{self._link.node_name} is not the master any more: try again", NOT_THE_MASTER)

@@ -17,7 +17,7 @@ from garrison.coordination.object_client import CHUNK_BYTES, ObjectReader, Objec
 from garrison.coordination.session import EngineSession
 from garrison.coordination.stream_writer import store_messages
 from garrison.coordination.transfer import ENGINE, Transfer
-from garrison.core.errors import FabricError
+from garrison.core.errors import CoordinationError
 from garrison.core.rpc import encode
 
 if TYPE_CHECKING:
@@ -67,7 +67,7 @@ class EngineFiles:
 
     async def put(self, content: bytes) -> str:
         if len(content) > MAX_FILE_BYTES:
-            raise FabricError(f"{len(content)} bytes are more than {MAX_FILE_BYTES}")
+            raise CoordinationError(f"{len(content)} bytes are more than {MAX_FILE_BYTES}")
         hashed, size = hashlib.sha256(content), len(content)
         digest, session = hashed.hexdigest(), await self.ready()
         present = await self._describe(session, digest)
@@ -102,11 +102,11 @@ class EngineFiles:
         with transfers.noting_failures(digest):
             description = await self._describe(await self.ready(), digest)
             if description is None:
-                raise FabricError(f"no file with digest {digest}")
+                raise CoordinationError(f"no file with digest {digest}")
             size = description.size or 0
             chunk_bytes = description.options.max_chunk_size if description.options else 0
             if not chunk_bytes or chunk_bytes < 0 or not str(description.nuid).isalnum():
-                raise FabricError(f"the file {digest} has a damaged description")
+                raise CoordinationError(f"the file {digest} has a damaged description")
             subject = self._chunks(str(description.nuid))
             reader = ObjectReader(self._connection, self._stream, subject, size, chunk_bytes)
             try:
@@ -116,7 +116,7 @@ class EngineFiles:
             finally:
                 await reader.close()
             if hashlib.sha256(content).hexdigest() != digest:
-                raise FabricError(f"the file {digest} has another content")
+                raise CoordinationError(f"the file {digest} has another content")
         return content
 
     def _transfer(
@@ -153,5 +153,5 @@ class EngineFiles:
 
 def _checked(digest: str) -> str:
     if not _DIGEST.fullmatch(digest):
-        raise FabricError("not a SHA-256 digest")
+        raise CoordinationError("not a SHA-256 digest")
     return digest

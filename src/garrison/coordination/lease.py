@@ -24,7 +24,7 @@ from collections.abc import Callable, Sequence
 from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink
 from garrison.coordination.terms import How, note_term
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, KeyTaken, WrongRevision
+from garrison.core.errors import CoordinationError, KeyTaken, WrongRevision
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, TaskSet, follow, keep_running, pause
 
@@ -135,7 +135,7 @@ class Lease:
         try:
             async with asyncio.timeout(TRY_WITHIN_S), self._writing:
                 await self._try()
-        except (FabricError, TimeoutError) as error:
+        except (CoordinationError, TimeoutError) as error:
             log.debug("lease not renewed: %s", error)
             if self._owns and not self.is_held():
                 self._lose("it could not be renewed in time")
@@ -157,13 +157,13 @@ class Lease:
                     # If the master's host is lost, these buckets still have a leader and can be written at once.
                     for name in self._stream_leaders:
                         await self._lead_elsewhere(name)
-        except (FabricError, TimeoutError) as error:
+        except (CoordinationError, TimeoutError) as error:
             log.debug("the journal of terms is written later: %s", error)
 
     async def _lead_elsewhere(self, name: str) -> None:
         try:
-            await self._link.lead_elsewhere(name)
-        except FabricError as error:
+            await self._link.transfer_leadership(name)
+        except CoordinationError as error:
             log.debug("the leader of %s was not moved: %s", name, error)
 
     async def _try(self) -> None:
@@ -258,7 +258,7 @@ class Lease:
                 async with asyncio.timeout(TRY_WITHIN_S):
                     bucket = await self._link.bucket("lease", ttl_s=LEASE_S)
                     await bucket.delete(KEY, self._revision)
-            except (FabricError, TimeoutError) as error:
+            except (CoordinationError, TimeoutError) as error:
                 log.debug("lease not returned, it expires: %s", error)
             self._become(None)
 

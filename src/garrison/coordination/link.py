@@ -3,7 +3,7 @@
 `client.EngineLink` implements it. The tests have an in-memory version (`tests/support/memory_fabric.py`) that passes
 the same contract tests.
 
-Every operation raises `EngineAway` when no engine member answers within a few seconds. A write that raised it may
+Every operation raises `ClusterUnavailable` when no engine member answers within a few seconds. A write that raised it may
 still have happened. Read the entry, or repeat the write in a form that may be repeated: `put`, or `create` and
 `update`, whose `KeyTaken` or `WrongRevision` then needs a `get`.
 """
@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from garrison.coordination.transfer import Transfers
-from garrison.core.errors import FabricError
+from garrison.core.errors import CoordinationError
 from garrison.core.tasks import Stop
 
 MAX_VALUE_BYTES = 1 << 20
@@ -35,9 +35,9 @@ UNWATCHED = "~"
 
 
 def check_size(data: bytes) -> None:
-    """Raises `FabricError` for data that is longer than MAX_VALUE_BYTES."""
+    """Raises `CoordinationError` for data that is longer than MAX_VALUE_BYTES."""
     if len(data) > MAX_VALUE_BYTES:
-        raise FabricError(f"{len(data)} bytes are more than {MAX_VALUE_BYTES}")
+        raise CoordinationError(f"{len(data)} bytes are more than {MAX_VALUE_BYTES}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -137,7 +137,7 @@ class FileStore(Protocol):
         ...
 
     async def get(self, digest: str) -> bytes:
-        """The content; `FabricError` when it is absent or does not have that digest."""
+        """The content; `CoordinationError` when it is absent or does not have that digest."""
         ...
 
     async def delete(self, digest: str) -> None:
@@ -153,7 +153,7 @@ class ClusterLink(Protocol):
     """Paces all large data on this connection."""
 
     def is_connected(self) -> bool:
-        """True while a member is reached; operations may still raise `EngineAway` without a majority."""
+        """True while a member is reached; operations may still raise `ClusterUnavailable` without a majority."""
         ...
 
     async def bucket(self, name: str, *, ttl_s: float | None = None) -> Bucket:
@@ -165,7 +165,7 @@ class ClusterLink(Protocol):
         ...
 
     async def publish(self, subject: str, data: bytes) -> None:
-        """Sends to all present subscribers without a confirmation. `EngineAway` while not connected."""
+        """Sends to all present subscribers without a confirmation. `ClusterUnavailable` while not connected."""
         ...
 
     def subscribe(self, subject: str, stop: Stop) -> AsyncIterator[tuple[str, bytes]]:
@@ -179,11 +179,11 @@ class ClusterLink(Protocol):
     async def call(self, node: str, command: str, data: bytes, timeout_s: float) -> bytes:
         """The answer of `node` to `command`.
 
-        `Refused` is the refusal of that node, `NodeAway` its absence, `FabricError` its failure.
+        `Refused` is the refusal of that node, `NodeUnavailable` its absence, `CoordinationError` its failure.
         """
         ...
 
-    async def lead_elsewhere(self, bucket: str) -> None:
+    async def transfer_leadership(self, bucket: str) -> None:
         """Moves the leader of `bucket` away from this node's member, so that the loss of this host interrupts less."""
         ...
 

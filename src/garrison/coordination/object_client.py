@@ -23,7 +23,7 @@ from nats.aio.subscription import Subscription
 from garrison.coordination.session import READY_WAIT_S, EngineSession
 from garrison.coordination.stream_reader import END_WITHIN_S, add_pull_consumer, delivery, end_consumer
 from garrison.coordination.transfer import Chunk
-from garrison.core.errors import EngineAway, FabricError
+from garrison.core.errors import ClusterUnavailable, CoordinationError
 from garrison.core.tasks import run_all
 
 if TYPE_CHECKING:
@@ -104,7 +104,7 @@ class ObjectReader:
         messages: list[Msg] = [future.result() for future in futures]
         sequences = [delivery(message.reply) for message in messages]
         if [number for _, number, _ in sequences] != list(numbers):
-            raise EngineAway(f"reading from {self._stream}: a chunk was lost")
+            raise ClusterUnavailable(f"reading from {self._stream}: a chunk was lost")
         index = offset // self._chunk_bytes
         self._sequences += [0] * (index + count - len(self._sequences))
         self._sequences[index : index + count] = [sequence for sequence, _, _ in sequences]
@@ -186,12 +186,12 @@ class ObjectWriter:
             await asyncio.sleep(LAG_POLL_S)
 
     async def count_chunks(self, session: EngineSession) -> int:
-        """Return the number of chunks; `FabricError` unless the engine has exactly those, in order."""
+        """Return the number of chunks; `CoordinationError` unless the engine has exactly those, in order."""
         sequences = [sequence for _, sequence in sorted(self._sequences.items())]
         if len(sequences) > 1:
             stored = (await session.streams.stream_info(self._stream, self._subject)).state.subjects or {}
             if stored.get(self._subject) != len(sequences) or sequences != sorted(sequences):
-                raise FabricError(f"{self._stream} did not store the chunks of a file in order")
+                raise CoordinationError(f"{self._stream} did not store the chunks of a file in order")
         return len(sequences)
 
     async def discard(self) -> None:
@@ -202,5 +202,5 @@ class ObjectWriter:
                 await session.wait_for(
                     session.streams.purge_stream(self._stream, subject=self._subject), 4 * END_WITHIN_S
                 )
-        except FabricError as error:
+        except CoordinationError as error:
             log.debug("The chunks of an unfinished file stay in the engine: %s", error)

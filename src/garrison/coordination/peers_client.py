@@ -28,7 +28,7 @@ from garrison.coordination.nats.conf import MEMBER_LEAVES, MEMBERS_ASKED
 from garrison.coordination.session import EngineSession, Unreachable, client_context, open_session
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.errors import EngineAway, FabricError, PeerError
+from garrison.core.errors import ClusterUnavailable, CoordinationError, PeerError
 
 ANSWER_WITHIN_S = 5.0
 
@@ -92,7 +92,7 @@ class EnginePeers:
         try:
             return decode_peers(answer)
         except PeerError as error:
-            raise FabricError(f"asking for the members: {error.reason}") from error
+            raise CoordinationError(f"asking for the members: {error.reason}") from error
 
     async def take_out(
         self, peer: CountedPeer, member: str, authority: Authority, files: IdentityFiles
@@ -105,12 +105,12 @@ class EnginePeers:
         except (ValueError, AttributeError):
             done = False
         if not done:
-            raise FabricError(f"the engine did not remove the member {peer.node or peer.id}")
+            raise CoordinationError(f"the engine did not remove the member {peer.node or peer.id}")
 
-    async def _ask(self, session: EngineSession, subject: str, question: Mapping[str, Any]) -> bytes:
+    async def _ask(self, session: EngineSession, subject: str, request: Mapping[str, Any]) -> bytes:
         with session.operation(f"asking {subject}"):
             message = await session.client.request(
-                subject, json.dumps(question).encode(), timeout=ANSWER_WITHIN_S
+                subject, json.dumps(request).encode(), timeout=ANSWER_WITHIN_S
             )
         return bytes(message.data)
 
@@ -122,7 +122,7 @@ class EnginePeers:
         try:
             session = await open_session(member, self._node_name, context, self._clock)
         except Unreachable as error:
-            raise EngineAway(f"asking for the members: {member}: {error}") from error
+            raise ClusterUnavailable(f"asking for the members: {member}: {error}") from error
         try:
             yield session
         finally:

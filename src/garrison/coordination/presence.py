@@ -15,7 +15,7 @@ from garrison.coordination.identity.node_info import NodeInfo, decode_node_info,
 from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink
 from garrison.core import version
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, KeyTaken, PeerError, Refused, WrongRevision
+from garrison.core.errors import CoordinationError, KeyTaken, PeerError, Refused, WrongRevision
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, TaskSet, first_of, follow, keep_running, pause
 
@@ -124,7 +124,7 @@ class Presence:
                     return False
             else:
                 self._revision = await self._enter(bucket, node_info)
-        except FabricError as error:
+        except CoordinationError as error:
             log.debug("presence not refreshed: %s", error)
             return False
         if not self._revision:
@@ -140,7 +140,7 @@ class Presence:
         Only a live process refreshes its entry. One at this node's own address is replaced at once, so that a restart
         is fast; if it lives, it takes the entry back.
         """
-        await self._demand_common_version(bucket, node_info)
+        await self._require_common_version(bucket, node_info)
         try:
             return await bucket.create(node_info.name, encode_node_info(node_info))
         except KeyTaken:
@@ -162,7 +162,7 @@ class Presence:
                 return 0
         return await bucket.update(node_info.name, encode_node_info(node_info), entry.revision)
 
-    async def _demand_common_version(self, bucket: Bucket, node_info: NodeInfo) -> None:
+    async def _require_common_version(self, bucket: Bucket, node_info: NodeInfo) -> None:
         for entry in await bucket.entries():
             try:
                 other = decode_node_info(entry.value)
@@ -183,7 +183,7 @@ class Presence:
             try:
                 bucket = await self._link.bucket("nodes", ttl_s=ENTRY_S)
                 await bucket.delete(self._node_info.name, self._revision)
-            except FabricError as error:
+            except CoordinationError as error:
                 log.debug("presence not deleted, it expires: %s", error)
 
     async def _follow(self, stop: Stop) -> None:

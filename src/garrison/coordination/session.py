@@ -22,7 +22,7 @@ from nats.js.api import StreamConfig
 from garrison.coordination.identity.certificates import SERVER_NAME, IdentityFiles
 from garrison.coordination.transport import AllAddressesTransport
 from garrison.core.clock import Clock
-from garrison.core.errors import EngineAway, FabricError, GarrisonError, StoreError
+from garrison.core.errors import ClusterUnavailable, CoordinationError, GarrisonError, StoreError
 from garrison.core.rpc import encode
 from garrison.core.tasks import first_of
 
@@ -128,14 +128,18 @@ class EngineSession:
             yield
         except _AWAY_ERRORS as error:
             self._failed()
-            raise EngineAway(f"{what}: the cluster engine does not answer ({_words(error)})") from error
+            raise ClusterUnavailable(
+                f"{what}: the cluster engine does not answer ({_words(error)})"
+            ) from error
         except nats.js.errors.APIError as error:
             if error.code == 503 or error.err_code in _AWAY_CODES:
                 self._failed()
-                raise EngineAway(f"{what}: the cluster engine is not ready ({_words(error)})") from error
-            raise FabricError(f"{what}: the cluster engine refused ({_words(error)})") from error
+                raise ClusterUnavailable(
+                    f"{what}: the cluster engine is not ready ({_words(error)})"
+                ) from error
+            raise CoordinationError(f"{what}: the cluster engine refused ({_words(error)})") from error
         except nats.errors.Error as error:
-            raise FabricError(f"{what}: {_words(error)}") from error
+            raise CoordinationError(f"{what}: {_words(error)}") from error
         except GarrisonError:
             raise
         else:
@@ -162,7 +166,7 @@ class EngineSession:
     async def ensure_stream(self, config: StreamConfig) -> None:
         """Creates the stream when it is absent. An existing one keeps its number of replicas.
 
-        Waits up to READY_WAIT_S for an engine that elects its leader, then raises `EngineAway`.
+        Waits up to READY_WAIT_S for an engine that elects its leader, then raises `ClusterUnavailable`.
         """
         until = self._clock.monotonic() + READY_WAIT_S
         while True:
@@ -170,7 +174,7 @@ class EngineSession:
                 with self.operation(f"creating {config.name}"):
                     await self._make_stream(config)
                 return
-            except EngineAway:
+            except ClusterUnavailable:
                 if self.lost.is_set() or self._clock.monotonic() >= until:
                     raise
                 await self._clock.sleep(0.25)

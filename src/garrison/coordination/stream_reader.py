@@ -19,7 +19,7 @@ from garrison.coordination.link import BucketEntry, CaughtUp, Change, Removed
 from garrison.coordination.session import OPERATION_TIMEOUT_S, EngineSession
 from garrison.coordination.transfer import ENGINE, Transfers
 from garrison.coordination.transfer_window import MAX_TIMEOUT_S
-from garrison.core.errors import EngineAway, FabricError
+from garrison.core.errors import ClusterUnavailable, CoordinationError
 from garrison.core.tasks import start
 
 log = logging.getLogger(__name__)
@@ -50,7 +50,7 @@ def delivery(reply: str) -> tuple[int, int, int]:
 
         $JS.ACK[.domain.account].stream.consumer.delivered.STREAM.CONSUMER.time.PENDING[.token]
 
-    The client library's own parser takes a tenth of the time in which a large bucket is read. `EngineAway` for
+    The client library's own parser takes a tenth of the time in which a large bucket is read. `ClusterUnavailable` for
     another form: the watch then begins again.
     """
     words = reply.split(".")
@@ -60,7 +60,7 @@ def delivery(reply: str) -> tuple[int, int, int]:
             raise ValueError(reply)
         return int(words[first]), int(words[first + 1]), int(words[first + 3])
     except (ValueError, IndexError) as error:
-        raise EngineAway("a message of the engine without its sequence") from error
+        raise ClusterUnavailable("a message of the engine without its sequence") from error
 
 
 class MessageFeed:
@@ -139,7 +139,7 @@ async def read_backlog(
 ) -> AsyncGenerator[tuple[int, Msg], None]:
     """The present messages of the stream with their sequences, in pages at the pace of the link.
 
-    A consumer that pushes would send megabytes at once, and leases would wait behind them. `EngineAway` when a message
+    A consumer that pushes would send megabytes at once, and leases would wait behind them. `ClusterUnavailable` when a message
     is lost, and at the end or silence of `feed`.
     """
     consumer, subscription = "", None
@@ -173,12 +173,12 @@ async def _read_page(feed: MessageFeed, received: int, count: int) -> list[tuple
     page: list[tuple[int, Msg]] = []
     while len(page) < count:
         if (message := await feed.next()) is None:
-            raise EngineAway("the cluster engine stopped sending a table")
+            raise ClusterUnavailable("the cluster engine stopped sending a table")
         if message.headers and "Status" in message.headers:
             break
         sequence, consumed, _ = delivery(message.reply)
         if consumed != received + len(page) + 1:
-            raise EngineAway("an entry of a table was lost")
+            raise ClusterUnavailable("an entry of a table was lost")
         page.append((sequence, message))
     return page
 
@@ -212,7 +212,7 @@ async def end_consumer(
                     await subscription.unsubscribe()
                 if consumer:
                     await session.streams.delete_consumer(stream, consumer)
-        except FabricError:
+        except CoordinationError:
             pass
 
     # Shielded, because a cancellation often ends the watch. The request goes on until its own timeout.
@@ -228,7 +228,7 @@ async def present_entries(
 ) -> list[BucketEntry]:
     """All entries with which `changes` begin, by key, including later changes up to the revision `minimum`.
 
-    `EngineAway` when the changes end earlier, or take too long.
+    `ClusterUnavailable` when the changes end earlier, or take too long.
     """
     found: dict[str, BucketEntry] = {}
     is_whole, revision = False, 0
@@ -245,7 +245,7 @@ async def present_entries(
                     found.pop(change.key, None)
                 if is_whole and revision >= minimum:
                     return sorted(found.values(), key=lambda entry: entry.key)
-    raise EngineAway(f"reading {name}: the cluster engine went away")
+    raise ClusterUnavailable(f"reading {name}: the cluster engine went away")
 
 
 async def without_ghosts(

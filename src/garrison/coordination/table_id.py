@@ -23,7 +23,7 @@ from msgspec import Meta
 
 from garrison.coordination.link import Bucket, BucketEntry
 from garrison.core.entropy import Entropy
-from garrison.core.errors import EngineAway, KeyTaken, PeerError, Refused, WrongRevision
+from garrison.core.errors import ClusterUnavailable, KeyTaken, PeerError, Refused, WrongRevision
 from garrison.core.rpc import Count, Document, convert, decode
 
 MAX_REPLACED = 100
@@ -132,7 +132,7 @@ def decode_table_id(text: bytes) -> TableId:
 
 
 async def read_table_id(bucket: Bucket, key: str, entropy: Entropy) -> TableId:
-    """The id of the table behind `bucket`, created when there is none. `FabricError` as the bucket raises it.
+    """The id of the table behind `bucket`, created when there is none. `CoordinationError` as the bucket raises it.
 
     A restricted node only reads: it gets an empty id until another node has created one.
     """
@@ -163,7 +163,9 @@ async def renew_table(bucket: Bucket, key: str, lost: Sequence[TableCopy], entro
     while True:
         entry = await bucket.get(key)
         if entry is None:
-            raise EngineAway("no master has filled the cluster engine yet: run the command again in a minute")
+            raise ClusterUnavailable(
+                "no master has filled the cluster engine yet: run the command again in a minute"
+            )
         table = renewed(decode_table_id(entry.value), lost, entropy)
         try:
             revision = await bucket.update(

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from garrison.coordination.transfer_window import MAX_CHUNK_BYTES, TransferWindow
 from garrison.core.clock import Clock
-from garrison.core.errors import EngineAway, FabricError, GarrisonError, NodeAway
+from garrison.core.errors import ClusterUnavailable, CoordinationError, GarrisonError, NodeUnavailable
 from garrison.core.log import printable
 from garrison.core.tasks import start
 
@@ -118,8 +118,8 @@ class Transfers:
     async def run(self, transfer: Transfer, take: Take | None = None) -> None:
         """Move all chunks, and pass them to `take` in order.
 
-        Raises the errors of `move`: `EngineAway` and `NodeAway` before the first byte or after a long time without
-        progress, all others at once. `FabricError` for chunks that do not fit the size.
+        Raises the errors of `move`: `ClusterUnavailable` and `NodeUnavailable` before the first byte or after a long time without
+        progress, all others at once. `CoordinationError` for chunks that do not fit the size.
         """
         self._running[id(transfer)] = transfer, self._clock.monotonic()
         try:
@@ -135,10 +135,10 @@ class Transfers:
             try:
                 await self._move_rest(transfer, take)
                 return
-            except (EngineAway, NodeAway) as error:
+            except (ClusterUnavailable, NodeUnavailable) as error:
                 now = self._clock.monotonic()
                 moved_at = now if transfer.offset > before else moved_at
-                engine_away_at = engine_away_at if isinstance(error, NodeAway) else now
+                engine_away_at = engine_away_at if isinstance(error, NodeUnavailable) else now
                 is_node_gone = now - max(moved_at, engine_away_at) >= MAX_NODE_AWAY_S
                 self._lane(transfer.peer).window.note_failure()
                 if not transfer.offset or is_node_gone or now - moved_at >= MAX_ENGINE_AWAY_S:
@@ -160,7 +160,9 @@ class Transfers:
                 requests.popleft()
                 left = size_bytes - transfer.offset
                 if size_bytes > transfer.max_bytes or not min(length, left) <= len(data) <= left:
-                    raise FabricError("the chunks of a transfer do not fit together, or it is too large")
+                    raise CoordinationError(
+                        "the chunks of a transfer do not fit together, or it is too large"
+                    )
                 if take is not None:
                     await take(data)
                 transfer.offset, transfer.size_bytes = transfer.offset + len(data), size_bytes

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 
 from garrison.coordination.link import MAX_TOGETHER, Bucket, BucketWrite
 from garrison.core.clock import Clock
-from garrison.core.errors import Conflict, EngineAway, GarrisonError
+from garrison.core.errors import ClusterUnavailable, Conflict, GarrisonError
 from garrison.core.tasks import TaskSet
 
 MANY_CALLERS = 8
@@ -64,7 +64,7 @@ class WriteBatcher:
         return await request.revisions
 
     async def end(self) -> None:
-        """Cancels all writes; their callers get `EngineAway`."""
+        """Cancels all writes; their callers get `ClusterUnavailable`."""
         await self._task_set.end()
         self._is_writing = False
         _give_up(self._waiting)
@@ -120,7 +120,7 @@ class WriteBatcher:
 def _give_up(requests: Iterable[_Request]) -> None:
     for request in requests:
         if not request.revisions.done():
-            request.fail(EngineAway("this node ends"))
+            request.fail(ClusterUnavailable("this node ends"))
 
 
 def _without(requests: list[_Request], conflict: Conflict) -> list[_Request]:

@@ -5,9 +5,9 @@
     ├── RuleError      the rule author: a decoder, rule or list has errors (carries all of them)
     ├── PeerError      the peer violated the protocol: only its connection is closed
     ├── StoreError     the disk: a file cannot be read or written
-    ├── FabricError    the cluster engine refused an operation or does not answer
-    │   ├── EngineAway      no member answers: use the known data and try again later
-    │   │   └── EngineLost      the engine lost its data: an operator recovers the cluster first
+    ├── CoordinationError    the cluster engine refused an operation or does not answer
+    │   ├── ClusterUnavailable      no member answers: use the known data and try again later
+    │   │   └── ClusterDataLost      the engine lost its data: an operator recovers the cluster first
     │   ├── KeyTaken        create-if-absent found the key present
     │   └── WrongRevision   compare-and-set found another revision
     └── Refused        the request is valid, but the rules of the product forbid it
@@ -26,7 +26,7 @@ class GarrisonError(Exception):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Fault:
+class Diagnostic:
     """One error or warning about a text: `found` describes the problem, `expected` the solution.
 
     `line` counts from 1, and `column` in bytes; 0 means none. A text with only warnings is still used.
@@ -50,19 +50,19 @@ class Fault:
         return f"{place}: {kind}: {self.found}{expected}"
 
 
-class FaultyText(GarrisonError):
+class InvalidText(GarrisonError):
     """A text with errors; `faults` has all of them."""
 
-    def __init__(self, faults: Iterable[Fault]) -> None:
+    def __init__(self, faults: Iterable[Diagnostic]) -> None:
         self.faults = tuple(faults)
         super().__init__("\n".join(str(fault) for fault in self.faults))
 
 
-class ConfigError(FaultyText):
+class ConfigError(InvalidText):
     """The operator must correct a configuration file."""
 
 
-class RuleError(FaultyText):
+class RuleError(InvalidText):
     """The rule author must correct a decoder, a rule or a list."""
 
 
@@ -83,27 +83,27 @@ class StoreError(GarrisonError):
         super().__init__(f"{path}: {reason}")
 
 
-class FabricError(GarrisonError):
+class CoordinationError(GarrisonError):
     """The cluster engine refused an operation."""
 
 
-class EngineAway(FabricError):
+class ClusterUnavailable(CoordinationError):
     """No engine member answers. The operation may succeed later."""
 
 
-class EngineLost(EngineAway):
+class ClusterDataLost(ClusterUnavailable):
     """The engine answers, but it lost data that the nodes still have. The message describes the recovery."""
 
 
-class NodeAway(FabricError):
+class NodeUnavailable(CoordinationError):
     """The called node is away or did not answer in time. The engine itself answers."""
 
 
-class KeyTaken(FabricError):
+class KeyTaken(CoordinationError):
     """A key that should be created exists already."""
 
 
-class WrongRevision(FabricError):
+class WrongRevision(CoordinationError):
     """An entry has another revision than the caller expected."""
 
 

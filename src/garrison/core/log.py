@@ -120,7 +120,7 @@ def lost_log_lines() -> int:
     return sum(handler.lost_lines for handler in handlers if isinstance(handler, LogFile))
 
 
-class JournalStream(logging.StreamHandler[TextIO]):
+class JournaldStream(logging.StreamHandler[TextIO]):
     """Begins each line with its priority, so that `journalctl --priority` works. Source: sd-daemon(3)."""
 
     def format(self, record: logging.LogRecord) -> str:
@@ -138,7 +138,7 @@ def _is_stderr_the_journal() -> bool:
 
 def add_stderr(logger: logging.Logger, formatter: logging.Formatter) -> None:
     """Let `logger` write to standard error."""
-    handler = JournalStream(sys.stderr) if _is_stderr_the_journal() else logging.StreamHandler(sys.stderr)
+    handler = JournaldStream(sys.stderr) if _is_stderr_the_journal() else logging.StreamHandler(sys.stderr)
     handler.setFormatter(formatter)
     logger.addHandler(handler)
 

@@ -1,6 +1,6 @@
 """Typed questions between tools, nodes and the API, and the one table of them all. Pure.
 
-    @row("drain", Via.MASTER)                          the name on the wire, and the way that the question takes
+    @rpc("drain", Via.MASTER)                          the name on the wire, and the way that the question takes
     class DrainNode(Question[DrainOutcome], ...):      the type of the answer
         node: Annotated[str, text_limit(128)]          the members with their limits
 
@@ -30,7 +30,7 @@ ANSWER_WITHIN_S = 5.0
 A = TypeVar("A")
 A_co = TypeVar("A_co", covariant=True)
 T = TypeVar("T")
-Q = TypeVar("Q", bound="Question[Any]")
+Q = TypeVar("Q", bound="Request[Any]")
 
 Count = Annotated[int, Meta(ge=0, le=(1 << 63) - 1)]
 Document = dict[str, Any]
@@ -62,17 +62,17 @@ class Via(Flag):
     """From a tool to its node, which passes it on to the master."""
 
 
-class Question(Struct, Generic[A_co], frozen=True):
+class Request(Struct, Generic[A_co], frozen=True):
     """A question whose answer has the type in brackets."""
 
 
-class SignedQuestion(Question[A], frozen=True, kw_only=True):
+class SignedRequest(Request[A], frozen=True, kw_only=True):
     """A question whose handler needs the caller's account. The asked node overwrites any account that a tool sends."""
 
     asked_by: Name = "?"
 
 
-class ChunkQuestion(Question[A], frozen=True, kw_only=True):
+class ChunkRequest(Request[A], frozen=True, kw_only=True):
     """A question for `length` bytes of large data. Its answer travels as MessagePack, because Base64 adds a third.
 
     A node of 0.3.0 sends no length and ignores one. It gets and gives chunks of a fixed size, as JSON.
@@ -85,7 +85,7 @@ class Acknowledged(Struct, frozen=True):
     """The answer without members."""
 
 
-class QuestionRow(NamedTuple):
+class RpcMethod(NamedTuple):
     """One row of the table. `call_name` is the name between nodes, and `within_s` limits such a call."""
 
     name: str
@@ -95,17 +95,17 @@ class QuestionRow(NamedTuple):
     within_s: float
 
 
-TABLE: dict[type[Question[Any]], QuestionRow] = {}
+TABLE: dict[type[Request[Any]], RpcMethod] = {}
 
 
-def row(
+def rpc(
     name: str, via: Via, within_s: float = ANSWER_WITHIN_S, *, call_name: str = ""
 ) -> Callable[[type[Q]], type[Q]]:
     """Return a class decorator that adds a question to TABLE."""
 
     def add(kind: type[Q]) -> type[Q]:
         (answer,) = get_args(kind.__orig_bases__[0])  # type: ignore[attr-defined]
-        TABLE[kind] = QuestionRow(name, call_name or name, via, answer, within_s)
+        TABLE[kind] = RpcMethod(name, call_name or name, via, answer, within_s)
         return kind
 
     return add
@@ -149,7 +149,7 @@ def decode(data: bytes, kind: type[T]) -> T:
     return convert(parse(data), kind)
 
 
-def read_question(given: bytes | Document, kind: type[T]) -> T:
+def decode_request(given: bytes | Document, kind: type[T]) -> T:
     """Return the question in a JSON text or in plain values; `Refused` names the argument that does not fit."""
     try:
         return decode(given, kind) if isinstance(given, bytes) else convert(given, kind)
@@ -157,19 +157,19 @@ def read_question(given: bytes | Document, kind: type[T]) -> T:
         raise Refused(f"Invalid request: {error.reason}", 1000) from error
 
 
-def encode_answer(question: Question[A], answer: A) -> bytes:
+def encode_answer(request: Request[A], answer: A) -> bytes:
     """Return an answer for another node."""
-    if isinstance(question, ChunkQuestion) and question.length:
+    if isinstance(request, ChunkRequest) and request.length:
         return PACKED + msgspec.msgpack.encode(answer)
     return encode(answer)
 
 
-def decode_answer(question: Question[A], data: bytes) -> A:
+def decode_answer(request: Request[A], data: bytes) -> A:
     """Return the answer of another node; `PeerError` for anything else."""
-    kind = answer_type(question)
+    kind = answer_type(request)
     return (
         unpack(data, kind)
-        if isinstance(question, ChunkQuestion) and data.startswith(PACKED)
+        if isinstance(request, ChunkRequest) and data.startswith(PACKED)
         else decode(data, kind)
     )
 
@@ -182,7 +182,7 @@ def unpack(data: bytes, kind: type[T]) -> T:
         raise PeerError(printable(str(error), 200)) from error
 
 
-def answer_type(question: Question[A]) -> type[A]:
+def answer_type(request: Request[A]) -> type[A]:
     """Return the type of the question's answer."""
-    kind: type[A] = TABLE[type(question)].answer
+    kind: type[A] = TABLE[type(request)].answer
     return kind

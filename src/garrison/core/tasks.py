@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 from garrison.core.clock import Clock, finish_alarm
 from garrison.core.entropy import Entropy
-from garrison.core.errors import FabricError
+from garrison.core.errors import CoordinationError
 
 log = logging.getLogger(__name__)
 
@@ -118,7 +118,7 @@ async def follow(clock: Clock, watch: Callable[[Stop], Awaitable[None]], stop: S
     while not stop.is_set():
         try:
             await watch(stop)
-        except FabricError as error:
+        except CoordinationError as error:
             log.debug("%s not readable: %s", name, error)
         await pause(clock, WATCH_AGAIN_S, stop)
 

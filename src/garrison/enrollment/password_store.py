@@ -11,7 +11,7 @@ import secrets
 from collections.abc import Callable
 from pathlib import Path
 
-from garrison.core.errors import ConfigError, Fault, StoreError
+from garrison.core.errors import ConfigError, Diagnostic, StoreError
 from garrison.core.files import write_atomic
 from garrison.core.log import ProgramAdapter
 
@@ -51,7 +51,7 @@ class PasswordFile:
             text = self._path.read_text("utf-8", "replace").split("\n", 1)[0].rstrip("\r")
             if not text:
                 found, expected = "no password", "a password in the first line"
-                raise ConfigError([Fault(path=str(self._path), line=1, found=found, expected=expected)])
+                raise ConfigError([Diagnostic(path=str(self._path), line=1, found=found, expected=expected)])
             self._password, self._stamp = text, stamp
         return self._password
 

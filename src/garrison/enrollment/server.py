@@ -19,7 +19,14 @@ from typing import Protocol
 
 from garrison.config.model import AuthConfig
 from garrison.core.clock import Clock
-from garrison.core.errors import ConfigError, EngineAway, FabricError, Fault, PeerError, Refused
+from garrison.core.errors import (
+    ClusterUnavailable,
+    ConfigError,
+    CoordinationError,
+    Diagnostic,
+    PeerError,
+    Refused,
+)
 from garrison.core.limits.rate import RateLimit
 from garrison.core.limits.source_queue import SlotQueue
 from garrison.core.listener import PortListener, all_addresses, listening_socket, readable
@@ -28,7 +35,7 @@ from garrison.core.tasks import Stop, TaskSet, first_of, pause
 from garrison.core.version import PROTOCOL
 from garrison.enrollment import policy, tls_store
 from garrison.enrollment.password_store import PasswordFile
-from garrison.registry.enrollment_store import DuplicateAgent, EnrollOrder
+from garrison.registry.enrollment_store import DuplicateAgent, NewAgent
 from garrison.registry.model import Agent
 from garrison.wire import health_check
 from garrison.wire.address import normalize_source
@@ -83,7 +90,7 @@ log = ProgramAdapter(__name__, "wazuh-authd")
 class EnrollmentRegistry(Protocol):
     """The registry's side of an enrollment."""
 
-    async def enroll(self, order: EnrollOrder) -> Agent: ...
+    async def enroll(self, order: NewAgent) -> Agent: ...
 
     async def confirm_delivery(self, identity: str) -> None: ...
 
@@ -366,13 +373,13 @@ class EnrollmentServer:
             return encode_refusal(refusal.message), None
         except Refused as refusal:
             return encode_refusal(refusal.message), None
-        except EngineAway as error:
+        except ClusterUnavailable as error:
             log.error(
                 "Enrollment of a new agent from %s failed: the cluster engine is away (%s)", source, error
             )
             self._close_if_cut_off()
             return encode_refusal(policy.NO_MASTER), None
-        except FabricError as error:
+        except CoordinationError as error:
             log.error("Enrollment of a new agent from %s failed: %s", source, error)
             return encode_refusal("Internal manager error"), None
         return encode_success(agent.entry), agent
@@ -424,8 +431,8 @@ class EnrollmentServer:
             raise EnrollRefusal(policy.NO_MASTER)
         return password
 
-    def _order(self, request: EnrollRequest, source: str) -> EnrollOrder:
-        return EnrollOrder(
+    def _order(self, request: EnrollRequest, source: str) -> NewAgent:
+        return NewAgent(
             name=request.name,
             ip=policy.address_of(request, source, use_source_ip=self._config.use_source_ip),
             groups=request.groups,
@@ -443,7 +450,7 @@ def open_listener(config: AuthConfig) -> socket.socket:
         listener = listening_socket(address, config.port, BACKLOG)
     except OSError as error:
         found = f"(1206): Unable to Bind port '{config.port}' at {address} due to {error.strerror}"
-        raise ConfigError([Fault(path="<auth>", line=0, found=found, expected="a free port")]) from error
+        raise ConfigError([Diagnostic(path="<auth>", line=0, found=found, expected="a free port")]) from error
     listener.setblocking(False)
     return listener
 

@@ -21,7 +21,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from garrison.config.model import AuthConfig
-from garrison.core.errors import ConfigError, Fault
+from garrison.core.errors import ConfigError, Diagnostic
 from garrison.core.files import write_atomic
 
 DAYS = 365
@@ -103,7 +103,9 @@ def server_context(
     except (ssl.SSLError, OSError) as error:
         found = f"the enrollment server's TLS settings do not work: {error.strerror or error}"
         expected = "a certificate with its key (PEM), known ciphers, a readable CA file"
-        raise ConfigError([Fault(path=str(certificate), line=0, found=found, expected=expected)]) from error
+        raise ConfigError(
+            [Diagnostic(path=str(certificate), line=0, found=found, expected=expected)]
+        ) from error
     return context
 
 

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from garrison.core.clock import Clock
-from garrison.core.errors import EngineAway, EngineLost, Refused
+from garrison.core.errors import ClusterDataLost, ClusterUnavailable, Refused
 from garrison.core.log import printable
 from garrison.filesync import manifest, merge, precondition
 from garrison.filesync.local_store import LocalStore, item_of
@@ -37,7 +37,7 @@ class SharedFileChanges:
 
     async def create_group(self, name: str, who: str = "") -> None:
         """Creates a group with the template's `agent.conf`. `who` is the author."""
-        self._demand_master()
+        self._require_master()
         if not merge.is_group_name(name):
             raise Refused("Incorrect format for group_id", 1722)
         if self._shared.group_exists(name):
@@ -50,7 +50,7 @@ class SharedFileChanges:
 
     async def remove_group(self, name: str) -> None:
         """Deletes the group's folder on all nodes. The caller removes the group from its agents."""
-        self._demand_master()
+        self._require_master()
         if name == merge.DEFAULT_GROUP:
             raise Refused("Default group is not deletable", 1712)
         if not self._shared.group_exists(name):
@@ -80,7 +80,7 @@ class SharedFileChanges:
 
         `Refused` for a path that may not be shared, and 412 when the file does not meet `wanted` (see `precondition`).
         """
-        self._demand_master()
+        self._require_master()
         if manifest.kind_of(path) is None:
             raise Refused(f"{printable(path)} is not a file that nodes share", 1006)
         content = None if digest is None else await self.content_of(digest)
@@ -140,16 +140,16 @@ class SharedFileChanges:
         until = self._clock.monotonic() + PUBLISHED_WITHIN_S
         await self._shared.round()
         while not is_published():
-            self._demand_master()
+            self._require_master()
             if not self._shared.is_connected() or self._clock.monotonic() >= until:
                 if alarm := self._shared.alarm():
-                    raise EngineLost(alarm)
-                raise EngineAway(
+                    raise ClusterDataLost(alarm)
+                raise ClusterUnavailable(
                     "the change is on this node's disk, but the cluster engine has not taken it yet"
                 )
             await self._clock.sleep(PUBLISH_AGAIN_S)
             await self._shared.round()
 
-    def _demand_master(self) -> None:
+    def _require_master(self) -> None:
         if not self._shared.is_master():
             raise Refused("Groups are changed on the master node", 3013)

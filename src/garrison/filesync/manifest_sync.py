@@ -14,7 +14,7 @@ from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLin
 from garrison.coordination.table_id import TableId, decode_table_id, encode_table_id, filled_from
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.errors import EngineAway, FabricError, PeerError
+from garrison.core.errors import ClusterUnavailable, CoordinationError, PeerError
 from garrison.core.log import ClusterAdapter, printable
 from garrison.core.tasks import Stop, follow
 from garrison.filesync import manifest
@@ -134,15 +134,15 @@ class ManifestSync:
         return heard_at is None or self._clock.monotonic() - heard_at >= WHOLE_WITHIN_S
 
     def bucket(self) -> Bucket:
-        """The manifest's bucket; `EngineAway` before the first connection."""
+        """The manifest's bucket; `ClusterUnavailable` before the first connection."""
         if self._bucket is None:
-            raise EngineAway("the manifest has not been opened yet")
+            raise ClusterUnavailable("the manifest has not been opened yet")
         return self._bucket
 
     def store(self) -> FileStore:
-        """The store of all contents; `EngineAway` before the first connection."""
+        """The store of all contents; `ClusterUnavailable` before the first connection."""
         if self._store is None:
-            raise EngineAway("the shared files have not been opened yet")
+            raise ClusterUnavailable("the shared files have not been opened yet")
         return self._store
 
     async def write(self, key: str, value: bytes, revision: int) -> None:
@@ -161,7 +161,7 @@ class ManifestSync:
         try:
             key = manifest.COMPLETE
             await self.write(key, encode_table_id(table), self.revisions.get(key, 0))
-        except FabricError as error:
+        except CoordinationError as error:
             log.debug("the end of a version is not written yet: %s", error)
         else:
             self.has_open_version, self.table = False, table

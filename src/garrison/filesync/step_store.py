@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 from garrison.coordination.link import BucketEntry, ClusterLink
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, KeyTaken, PeerError, StoreError, WrongRevision
+from garrison.core.errors import CoordinationError, KeyTaken, PeerError, StoreError, WrongRevision
 from garrison.core.log import ClusterAdapter, printable
 from garrison.filesync import manifest
 from garrison.filesync.content_sync import ContentSync
@@ -80,7 +80,7 @@ class StepStore:
         except StoreError as error:
             self._faults.note(step.path, error)
             return False
-        except (FabricError, PeerError) as error:
+        except (CoordinationError, PeerError) as error:
             self._log.error("Error synchronizing %s: %s", printable(step.path), error)
             return False
         if is_publishing:

@@ -289,7 +289,7 @@ class SharedFiles:
 
         If the cluster's files come from an older copy, this also deletes the files that this copy lacks, and it leaves
         files alone that were changed in the cluster since. The cluster's former contents are kept as versions.
-        `FabricError` or `StoreError` when a file cannot be published.
+        `CoordinationError` or `StoreError` when a file cannot be published.
         """
         async with self._lock:
             local = await asyncio.to_thread(self._disk.tree)

@@ -7,7 +7,7 @@ import logging
 from collections.abc import Mapping
 
 from garrison.coordination.link import Bucket, ClusterLink, FileStore
-from garrison.core.errors import FabricError, PeerError
+from garrison.core.errors import CoordinationError, PeerError
 from garrison.core.log import printable
 from garrison.filesync.manifest import SharedItem, is_feed_part
 from garrison.filesync.versions import (
@@ -50,7 +50,7 @@ class VersionStore:
             gone = {each.item.digest for each in before} - {each.item.digest for each in after}
             if gone or path not in truth:
                 await self._forget(bucket, gone, truth, files)
-        except (FabricError, PeerError) as error:
+        except (CoordinationError, PeerError) as error:
             log.warning("The former content of %s may not be kept: %s", printable(path), error)
 
     async def _forget(

@@ -43,7 +43,7 @@ def _unnamed_file() -> IO[bytes]:
     return tempfile.TemporaryFile("wb")
 
 
-class HistoryEngine:
+class HistoryDatabase:
     """A locked connection: it opens no other file, loads no extension and changes no setting."""
 
     def __init__(self, logs: Path, max_memory: str = MAX_MEMORY) -> None:

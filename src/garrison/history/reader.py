@@ -20,7 +20,7 @@ import duckdb
 from garrison.analysis.event import Arrival
 from garrison.core.errors import StoreError
 from garrison.history.columns import computed, parsed
-from garrison.history.database import PARQUET, HistoryEngine, file_list
+from garrison.history.database import PARQUET, HistoryDatabase, file_list
 from garrison.history.folder_store import SegmentFolder, locked
 from garrison.history.parts import HistoryPart, batched, find_parts, sealed_part
 from garrison.history.segments import MAX_MS, Kind, Segment
@@ -57,7 +57,7 @@ class HistoryReader:
                 with suppress(OSError):  # `find_parts` reports a file that is needed and cannot be read
                     stack.enter_context(locked(path, fcntl.LOCK_SH))
             self.parts, self.faults = find_parts(self.folder, self._since_ms, self._until_ms)
-            self.engine = HistoryEngine(self.folder.logs)
+            self.engine = HistoryDatabase(self.folder.logs)
             stack.callback(self.engine.close)
             self._stack = stack.pop_all()
         return self

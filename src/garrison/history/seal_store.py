@@ -17,7 +17,7 @@ import duckdb
 
 from garrison.core.errors import StoreError
 from garrison.history.columns import parsed
-from garrison.history.database import PARQUET, HistoryEngine, file_list
+from garrison.history.database import PARQUET, HistoryDatabase, file_list
 from garrison.history.folder_store import SegmentFolder, checksum_of, locked, make_root
 from garrison.history.segments import (
     GONE,
@@ -47,11 +47,11 @@ Events keep their order for rehearsals."""
 
 
 @contextmanager
-def _writing(logs: Path) -> Iterator[HistoryEngine]:
+def _writing(logs: Path) -> Iterator[HistoryDatabase]:
     """Wait for other writers, and return an engine. Errors become `StoreError`, except a lack of memory."""
     try:
         root = make_root(logs)
-        with locked(root, fcntl.LOCK_EX), closing(HistoryEngine(logs, MAX_MEMORY)) as engine:
+        with locked(root, fcntl.LOCK_EX), closing(HistoryDatabase(logs, MAX_MEMORY)) as engine:
             try:
                 yield engine
             finally:
@@ -88,7 +88,7 @@ def seal(folder: SegmentFolder, log: SourceLogFile, max_bytes: int = MAX_SEGMENT
 
 
 def _filled(
-    engine: HistoryEngine, kind: Kind, blocks: Iterator[bytes], max_bytes: int
+    engine: HistoryDatabase, kind: Kind, blocks: Iterator[bytes], max_bytes: int
 ) -> Iterator[tuple[int, int, set[bytes]]]:
     """Fill the engine with the lines of one segment after the other; yield their bytes, their number and their words."""
     while True:
@@ -133,7 +133,7 @@ def merge(folder: SegmentFolder, run: Sequence[Segment]) -> None:
 
 
 def _write(
-    engine: HistoryEngine,
+    engine: HistoryDatabase,
     folder: SegmentFolder,
     draft: Segment,
     words: set[bytes] | None,

@@ -234,7 +234,7 @@ class AgentAdmission:
     def bind(self, peer: Peer, agent: Agent, *, is_checked: bool = False) -> list[Effect]:
         """Makes `peer` the agent's one connection, unless another one is alive. `is_checked`: that one was checked."""
         if (reason := self._refusal(peer, agent)) is not None:
-            return peer.session.turned_away(reason)
+            return peer.session.refuse_binding(reason)
         self._handover.free_draining(agent.id)
         stays, replaced = self._connections.enter(agent.id, peer, self._host.now())
         if replaced is not None:
@@ -303,7 +303,7 @@ class AgentAdmission:
             return
         self._sent_counters.begin_session()
         if refusal:
-            self._host.perform(peer, session.turned_away(refusal))
+            self._host.perform(peer, session.refuse_binding(refusal))
         else:
             if refusal is None:
                 self._host.intake.keep_early(peer)

@@ -28,7 +28,7 @@ FAILURES = frozenset({CANNOT_SEND, NO_ANSWER, TOO_MANY_TRIES, NO_SLOT})
 
 
 @dataclass(eq=False, slots=True)
-class _Question:
+class _PendingRequest:
     agent: str
     acked: asyncio.Event = field(default_factory=asyncio.Event)
     answer: asyncio.Future[bytes] = field(default_factory=asyncio.Future)
@@ -41,7 +41,7 @@ class Requests:
         self._options = options
         self._clock = clock
         self._entropy = entropy
-        self._open: dict[str, _Question] = {}
+        self._open: dict[str, _PendingRequest] = {}
         self._taken = 0
         self._queue: deque[asyncio.Future[None]] = deque()
 
@@ -86,7 +86,7 @@ class Requests:
         self, agent: str, send: Sender, target: str, payload: bytes | None, *, is_udp: bool
     ) -> bytes:
         counter = self._new_counter()
-        question = _Question(agent)
+        question = _PendingRequest(agent)
         self._open[counter] = question
         try:
             message = control.encode_request(counter, target, payload)
@@ -100,13 +100,13 @@ class Requests:
         finally:
             del self._open[counter]
 
-    async def _send_until_acked(self, send: Sender, message: bytes, question: _Question) -> bool:
+    async def _send_until_acked(self, send: Sender, message: bytes, request: _PendingRequest) -> bool:
         pause = self._options.remoted_request_rto_sec + self._options.remoted_request_rto_msec / 1000
         for _ in range(self._options.remoted_max_attempts):
             if not send(message):
                 return False
-            await first_of(question.answer, question.acked.wait(), self._clock.sleep(pause))
-            if question.acked.is_set() or question.answer.done():
+            await first_of(request.answer, request.acked.wait(), self._clock.sleep(pause))
+            if request.acked.is_set() or request.answer.done():
                 return True
         return False
 

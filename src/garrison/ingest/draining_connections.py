@@ -110,7 +110,7 @@ class RedirectedAgents:
     def __len__(self) -> int:
         return len(self._until)
 
-    def turn_away(self, identity: str, until: float) -> None:
+    def refuse_agent(self, identity: str, until: float) -> None:
         """Refuses the agent until the monotonic time `until`."""
         self._until[identity] = until
         self._until.move_to_end(identity)

@@ -141,7 +141,7 @@ class AgentHandover:
         """Asks the agent to connect elsewhere, and refuses it here for this time. True when it is connected here."""
         now = self._host.now()
         if refused_for_s > 0:
-            self.redirected.turn_away(identity, now + refused_for_s)
+            self.redirected.refuse_agent(identity, now + refused_for_s)
         peer = self._connections.holder(identity)
         if peer is None:
             return False
@@ -257,7 +257,7 @@ class AgentHandover:
         """Refuses an agent until its debt is paid, because the end of a connection processes all its data at once."""
         agent, now = peer.session.agent, self._host.now()
         if agent is not None and (debt_s := self._intake.budgets.debt_s(agent.id, now)) > BURST_S:
-            self.redirected.turn_away(agent.id, now + debt_s - BURST_S)
+            self.redirected.refuse_agent(agent.id, now + debt_s - BURST_S)
 
     def forget(self, peer: Peer) -> None:
         """Drops the connection's state, and frees its agent's place."""

@@ -22,7 +22,7 @@ from garrison.ingest.receipts import EventReceipts
 from garrison.ingest.sender_budgets import SenderBudgets
 from garrison.ingest.status_reporter import StatusReporter
 from garrison.ingest.tcp_peer import Peer, PeerHost, TcpPeer
-from garrison.ingest.wal import MAX_DATAGRAM_BYTES, EventJournal
+from garrison.ingest.wal import MAX_DATAGRAM_BYTES, WriteAheadLog
 from garrison.registry.model import Agent
 from garrison.wire.agent_message import PONG
 
@@ -155,7 +155,7 @@ class EventIntake:
                     self.read_on(peer)
             self._task_set.start(self._resume_when_journal_has_room(journal), name="journal room")
 
-    async def _resume_when_journal_has_room(self, journal: EventJournal) -> None:
+    async def _resume_when_journal_has_room(self, journal: WriteAheadLog) -> None:
         """A node that still writes events is only busy. Without any progress, it hands its agents over."""
         assert self.receipts is not None
         waits = TaskSet("journal room")
@@ -220,7 +220,7 @@ class EventIntake:
         while (peer := self._scheduler.next()) is not None:
             self._turns_since_checkpoint += 1
             if peer not in self.paused and peer not in self._slowed:
-                effects = peer.session.go_on(now, at)
+                effects = peer.session.process_backlog(now, at)
                 self._scheduler.spend_step(peer.session.step_messages, peer.session.step_bytes)
                 self._host.perform(peer, effects)
         # A checkpoint visits every waiting peer. One in each round would take the time that an overloaded node lacks.
@@ -234,7 +234,7 @@ class EventIntake:
     def read_on(self, peer: Peer) -> None:
         """Reads from the peer, unless its earlier messages are still waiting."""
         is_held_up = self.is_busy(peer) or self.is_unread(peer)
-        if is_held_up and not peer.session.is_questioned:
+        if is_held_up and not peer.session.awaits_challenge_reply:
             peer.pause()
         else:
             peer.resume()

@@ -11,7 +11,7 @@ import resource
 import socket
 
 from garrison.config.model import InternalOptions, RemoteConfig
-from garrison.core.errors import ConfigError, Fault
+from garrison.core.errors import ConfigError, Diagnostic
 from garrison.core.listener import all_addresses
 from garrison.ingest.tcp_peer import PeerHost, TcpPeer
 from garrison.ingest.udp_peer import UdpPeers
@@ -68,7 +68,9 @@ def open_socket(
     except OSError as error:
         sock.close()
         found = f"(1206): Unable to Bind port '{config.port}' at {address} due to {error.strerror}"
-        raise ConfigError([Fault(path="<remote>", line=0, found=found, expected="a free port")]) from error
+        raise ConfigError(
+            [Diagnostic(path="<remote>", line=0, found=found, expected="a free port")]
+        ) from error
     return sock
 
 

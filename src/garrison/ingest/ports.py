@@ -14,7 +14,7 @@ from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.limits.budget import Budget
 from garrison.core.rpc import Count
-from garrison.ingest.wal import EventJournal
+from garrison.ingest.wal import WriteAheadLog
 from garrison.registry.model import Agent
 from garrison.wire.agent_message import PONG
 from garrison.wire.counters import Counters
@@ -129,7 +129,7 @@ class Statuses(Protocol):
         ...
 
 
-class ClusterQuestions(Protocol):
+class ClusterRequests(Protocol):
     """Questions to other nodes."""
 
     async def may_take(self, identity: str) -> bool:
@@ -180,7 +180,7 @@ class AgentServerDependencies:
     keys: AgentKeys
     bundles: Bundles
     statuses: Statuses
-    cluster: ClusterQuestions
+    cluster: ClusterRequests
     events: EventSink
     clock: Clock
     entropy: Entropy
@@ -191,7 +191,7 @@ class AgentServerDependencies:
     count: Callable[[int], None] = lambda total: None
     """Gets the number of events taken since the start after each read, so that a killed process leaves a true count."""
 
-    journal: EventJournal | None = None
+    journal: WriteAheadLog | None = None
     """Without it, the server also offers no receipts."""
 
     after_written: AfterWritten = lambda callback: None

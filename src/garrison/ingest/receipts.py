@@ -7,7 +7,7 @@ from functools import partial
 
 from garrison.ingest.ports import AfterWritten
 from garrison.ingest.tcp_peer import Peer
-from garrison.ingest.wal import EventJournal
+from garrison.ingest.wal import WriteAheadLog
 from garrison.wire.receipts import RECEIPT
 
 MAX_CHECKPOINTS = 256
@@ -17,7 +17,7 @@ MAX_CHECKPOINTS = 256
 class EventReceipts:
     """Follows each read from the socket to the alert files. `wake` asks for another call of `checkpoint`."""
 
-    def __init__(self, journal: EventJournal, after_written: AfterWritten, wake: Callable[[], None]) -> None:
+    def __init__(self, journal: WriteAheadLog, after_written: AfterWritten, wake: Callable[[], None]) -> None:
         self._journal = journal
         self._after_written = after_written
         self._wake = wake

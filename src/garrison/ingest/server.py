@@ -163,7 +163,7 @@ class AgentServer:
         """As `AgentHandover.served_elsewhere`."""
         self._handover.served_elsewhere(identity, node)
 
-    async def let_go(self, identity: str) -> bool:
+    async def release_agent(self, identity: str) -> bool:
         """As `AgentHandover.release`."""
         return self._handover.release(identity)
 

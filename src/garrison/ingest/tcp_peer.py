@@ -304,7 +304,7 @@ class TcpPeer(asyncio.Protocol):
         self._is_finishing = True
         host.intake.process_received()
         while session.has_backlog and not (session.closed or session.is_waiting):
-            host.perform(self, session.go_on(host.now(), host.at()))
+            host.perform(self, session.process_backlog(host.now(), host.at()))
 
     def connection_lost(self, error: Exception | None) -> None:
         self._finish()

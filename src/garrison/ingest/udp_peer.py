@@ -133,7 +133,7 @@ class UdpPeer:
     def close(self) -> None:
         host, session = self._host, self.session
         while session.has_backlog and not (session.closed or session.is_waiting):
-            host.perform(self, session.go_on(host.now(), host.at()))
+            host.perform(self, session.process_backlog(host.now(), host.at()))
         host.dropped["refused_datagrams"] += session.abandon()
         self._table.forget(self)
 

@@ -1,7 +1,7 @@
 """The event journal: the data that a process has read, until its events are written. It survives a killed process.
 
     FOLDER/SERIAL-WRITER       | format | released | replayed | replaying | record | record ...
-    record                     | length | CRC-32 | JournalRecord in msgpack
+    record                     | length | CRC-32 | WalRecord in msgpack
 
 Numbers are u32, little-endian. Records before the offset `released` are done. The next two count the events behind it
 during a replay. Agents' messages are stored as they came, encrypted, because they wait 25 ms for their decryption.
@@ -26,7 +26,7 @@ import msgspec
 
 from garrison.config.home import Home
 from garrison.config.memory_names_store import SHARED_MEMORY, memory_paths
-from garrison.config.model import JournalMode
+from garrison.config.model import WalMode
 from garrison.core.clock import Clock
 from garrison.core.files import sync_folder
 from garrison.core.tasks import first_of, start
@@ -57,7 +57,7 @@ _HEADER, _RECORD = struct.Struct("<IIII"), struct.Struct("<II")
 log = logging.getLogger(__name__)
 
 
-class JournalRecord(NamedTuple):
+class WalRecord(NamedTuple):
     """One read: envelopes with the agent's id as `source`, or lines with their location."""
 
     is_sealed: bool
@@ -67,12 +67,12 @@ class JournalRecord(NamedTuple):
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(JournalRecord).decode
+_decode = msgspec.msgpack.Decoder(WalRecord).decode
 
 
 def journal_folder(home: Home, mode: int) -> Path:
     """The folder of all journals of a node; on the disk where the system has no shared memory."""
-    if mode > JournalMode.MEMORY or not os.access(SHARED_MEMORY, os.W_OK):
+    if mode > WalMode.MEMORY or not os.access(SHARED_MEMORY, os.W_OK):
         return home.event_journal
     return memory_paths(home, SHARED_MEMORY).journal
 
@@ -91,7 +91,7 @@ class _WrittenSegment:
     """The journal's position at the first record."""
 
 
-class EventJournal:
+class WriteAheadLog:
     """The journal of one writer. The writer stops reading while `has_room` is false.
 
     When shared memory fails, the journal goes on in `queue/`. When no folder works, it has no room. `problem` says both.
@@ -101,7 +101,7 @@ class EventJournal:
         self._home, self._mode = home, mode
         self._folders = list(dict.fromkeys([journal_folder(home, mode), home.event_journal]))
         self._folder = self._folders[0]
-        self._is_off, self._syncs = mode == JournalMode.OFF, mode == JournalMode.SYNCED
+        self._is_off, self._syncs = mode == WalMode.OFF, mode == WalMode.SYNCED
         self._writer = writer
         self._clock = clock
         self._serial = int(clock.now().timestamp() * 1e6)
@@ -113,19 +113,19 @@ class EventJournal:
         """The folders that failed, each with the monotonic time of its next try."""
         self._syncing: asyncio.Task[None] | None = None
         self._has_released = asyncio.Event()
-        self._held: EventJournal | None = None
+        self._held: WriteAheadLog | None = None
         self.position = 0
         """The bytes of all records so far."""
         self.problem = ""
 
-    def held(self) -> EventJournal:
+    def held(self) -> WriteAheadLog:
         """The journal for data that waits for its sender's budget. Here it would keep all later records from release."""
         if self._held is None:
-            self._held = EventJournal(self._home, self._mode, f"held-{self._writer}", self._clock)
+            self._held = WriteAheadLog(self._home, self._mode, f"held-{self._writer}", self._clock)
         return self._held
 
     def append(self, source: str, at: float, messages: Sequence[bytes], *, is_sealed: bool) -> bool:
-        """Store one read, also without room; see `JournalRecord`. `at` is in seconds since 1970. True on success."""
+        """Store one read, also without room; see `WalRecord`. `at` is in seconds since 1970. True on success."""
         if self._is_off:
             return False
         body = _encode((is_sealed, source, at, messages))
@@ -282,7 +282,7 @@ class LeftSegment:
         version, self._released, self.replayed, self.replaying = _HEADER.unpack_from(content)
         if version > JOURNAL_FORMAT:
             raise OSError(f"it has the format {version} of a newer release")
-        self.records: list[JournalRecord] = []
+        self.records: list[WalRecord] = []
         place = _HEADER.size + self._released
         with contextlib.suppress(struct.error, ValueError):
             while place < len(content):

@@ -23,7 +23,7 @@ from garrison.registry.store import Registry
 
 
 class AgentCoordinator:
-    """Answers the questions of the agents' server about the cluster (see `garrison.ingest.ports.ClusterQuestions`).
+    """Answers the questions of the agents' server about the cluster (see `garrison.ingest.ports.ClusterRequests`).
 
     `master` is set on a node with an issued identity, because such a node cannot write to the registry. With
     `guesses_groups` a new agent gets the groups whose files it already has.
@@ -77,7 +77,7 @@ class AgentCoordinator:
 
     async def release(self, identity: str) -> bool:
         """Return True when the agent has no fresh connection here; a silent connection is closed."""
-        return self.agents is None or await self.agents.let_go(identity)
+        return self.agents is None or await self.agents.release_agent(identity)
 
     def other_node_of(self, identity: str) -> str | None:
         """Return the other live node that serves the agent."""

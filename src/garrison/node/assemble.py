@@ -10,8 +10,8 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from garrison.cluster.admission.service import Admission
-from garrison.cluster.audit.commands import JournalCommands
-from garrison.cluster.audit.store import Journal
+from garrison.cluster.audit.commands import AuditCommands
+from garrison.cluster.audit.store import AuditLog
 from garrison.cluster.balance.load_report import LoadReport
 from garrison.cluster.balance.service import Balancer
 from garrison.cluster.commands import CommandDependencies
@@ -40,7 +40,7 @@ from garrison.coordination.dispatcher import Dispatcher
 from garrison.coordination.gateway.server import Gateway
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
 from garrison.coordination.lease import Lease
-from garrison.coordination.nats.server import Engine
+from garrison.coordination.nats.server import NatsServer
 from garrison.coordination.presence import Presence
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
@@ -77,7 +77,7 @@ from garrison.pipeline.event_counts_store import EventCounts, KillLoss
 from garrison.pipeline.logtest import LogTestSessions
 from garrison.pipeline.logtest_server import LogTestServer
 from garrison.pipeline.response_sender import ResponseSender, table_of
-from garrison.pipeline.wal_replay import NodeJournals
+from garrison.pipeline.wal_replay import NodeWals
 from garrison.processes.acceptor.client import AcceptorPool
 from garrison.processes.limits import ProcessPlan, plan_processes
 from garrison.processes.limits_reader import read_limits
@@ -102,9 +102,9 @@ def _make_analysis(node: Node) -> Analysis:
     )
 
 
-def _make_event_journals(node: Node) -> NodeJournals:
+def _make_event_journals(node: Node) -> NodeWals:
     mode, analysis = node.config.internal.garrison_event_journal, node.analysis
-    return NodeJournals(node.home, mode, analysis.pipeline, node.registry.agent, analysis.ban, node.clock)
+    return NodeWals(node.home, mode, analysis.pipeline, node.registry.agent, analysis.ban, node.clock)
 
 
 def _count_kill_loss(node: Node) -> KillLoss:
@@ -160,7 +160,7 @@ class Node:
     cluster_keys: LazyPart[ClusterKeys] = LazyPart(
         lambda node: ClusterKeys(node.home, node.placement, node.entropy, lambda: node.engine)
     )
-    engine: LazyPart[Engine | None] = LazyPart(
+    engine: LazyPart[NatsServer | None] = LazyPart(
         lambda node: make_engine(
             node.config, node.home, node.placement, node.cluster_keys.credentials, node.clock, node.entropy
         )
@@ -198,7 +198,7 @@ class Node:
     # Events and agents
     event_counts: LazyPart[EventCounts] = LazyPart(lambda node: EventCounts(node.home.root))
     killed: LazyPart[KillLoss] = LazyPart(_count_kill_loss)
-    event_journals: LazyPart[NodeJournals] = LazyPart(_make_event_journals)
+    event_journals: LazyPart[NodeWals] = LazyPart(_make_event_journals)
     event_budget: LazyPart[Budget] = LazyPart(lambda node: node_budget(node.config.global_.eps))
     plan: LazyPart[ProcessPlan] = LazyPart(lambda node: plan_processes(read_limits(), node.config.internal))
     analysis: LazyPart[Analysis] = LazyPart(_make_analysis)
@@ -233,8 +233,8 @@ class Node:
     status: LazyPart[NodeStatus] = LazyPart(lambda node: NodeStatus(node, node.killed))
     logtest: LazyPart[LogTestServer | None] = LazyPart(_make_logtest)
     command_deps: LazyPart[CommandDependencies] = LazyPart(command_dependencies)
-    journal: LazyPart[JournalCommands] = LazyPart(
-        lambda node: JournalCommands(node.command_deps, Journal(node.link, node.entropy), node.clock)
+    journal: LazyPart[AuditCommands] = LazyPart(
+        lambda node: AuditCommands(node.command_deps, AuditLog(node.link, node.entropy), node.clock)
     )
     vulnerabilities: LazyPart[VulnerabilityService] = LazyPart(make_vulnerabilities)
     jobs: LazyPart[NodeJobs] = LazyPart(make_jobs)

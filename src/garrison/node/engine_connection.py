@@ -12,7 +12,7 @@ from garrison.coordination.client import EngineLink
 from garrison.coordination.gateway.client import GatewayLink
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.nats.conf import EngineSettings, inbox_of, replicas
-from garrison.coordination.nats.server import Engine, find_binary
+from garrison.coordination.nats.server import NatsServer, find_binary
 from garrison.core import version
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
@@ -25,7 +25,7 @@ def make_engine(
     credentials: Credentials,
     clock: Clock,
     entropy: Entropy,
-) -> Engine | None:
+) -> NatsServer | None:
     """Return the engine member of this node; None on a node that is not a member."""
     cluster = config.cluster
     if placement.own is None:
@@ -42,7 +42,7 @@ def make_engine(
         log_path=home.engine_log,
     )
     binary = find_binary(cluster.engine_path)
-    return Engine(settings, credentials.files, clock=clock, entropy=entropy, binary=binary)
+    return NatsServer(settings, credentials.files, clock=clock, entropy=entropy, binary=binary)
 
 
 def make_link(

@@ -31,18 +31,18 @@ class OutputCommands:
         return name or own
 
     @handler
-    async def _resend(self, asked: ResendDeadLetters) -> QueuedLetters:
-        return await self._deps.dispatcher.ask(self._node(asked.node), ResendOwnDeadLetters(asked.output))
+    async def _resend(self, request: ResendDeadLetters) -> QueuedLetters:
+        return await self._deps.dispatcher.ask(self._node(request.node), ResendOwnDeadLetters(request.output))
 
     @handler
-    async def _resend_own(self, asked: ResendOwnDeadLetters) -> QueuedLetters:
-        return QueuedLetters(await self._outputs.named(asked.output).resend_dead_letters())
+    async def _resend_own(self, request: ResendOwnDeadLetters) -> QueuedLetters:
+        return QueuedLetters(await self._outputs.named(request.output).resend_dead_letters())
 
     @handler
-    async def _test(self, asked: SendTestAlert) -> Acknowledged:
-        return await self._deps.dispatcher.ask(self._node(asked.node), SendOwnTestAlert(asked.output))
+    async def _test(self, request: SendTestAlert) -> Acknowledged:
+        return await self._deps.dispatcher.ask(self._node(request.node), SendOwnTestAlert(request.output))
 
     @handler
-    async def _test_own(self, asked: SendOwnTestAlert) -> Acknowledged:
-        await self._outputs.test(asked.output)
+    async def _test_own(self, request: SendOwnTestAlert) -> Acknowledged:
+        await self._outputs.test(request.output)
         return Acknowledged()

@@ -18,7 +18,7 @@ from garrison.outputs.destination import (
     BatchReceipt,
     BatchRefused,
     Destination,
-    DestinationAway,
+    DestinationUnavailable,
     OutputContext,
 )
 from garrison.outputs.schemas import in_schema
@@ -34,7 +34,7 @@ MakeDestination = Callable[[OutputContext], Destination]
 
 
 class DestinationConnection:
-    """Makes and starts the destination when it is needed. Methods raise only `DestinationAway` and `BatchRefused`."""
+    """Makes and starts the destination when it is needed. Methods raise only `DestinationUnavailable` and `BatchRefused`."""
 
     def __init__(self, context: OutputContext, make: MakeDestination) -> None:
         self._context = context
@@ -75,7 +75,7 @@ class DestinationConnection:
                 with self._explained():
                     async with asyncio.timeout(CLOSE_TIMEOUT_S):
                         await self._destination.close()
-            except DestinationAway as error:
+            except DestinationUnavailable as error:
                 log.debug("Output '%s' was not closed in order: %s", self._context.config.name, error)
 
     def masked(self, text: str) -> str:
@@ -85,23 +85,25 @@ class DestinationConnection:
         return printable(text, MAX_REASON_CHARS)
 
     @contextmanager
-    def _explained(self, timeout_error: type[GarrisonError] = DestinationAway) -> Iterator[None]:
+    def _explained(self, timeout_error: type[GarrisonError] = DestinationUnavailable) -> Iterator[None]:
         try:
             yield
         except BatchRefused as error:
             raise BatchRefused(self.masked(str(error))) from None
-        except DestinationAway as error:
-            raise DestinationAway(self.masked(str(error)), error.retry_after_s) from None
+        except DestinationUnavailable as error:
+            raise DestinationUnavailable(self.masked(str(error)), error.retry_after_s) from None
         except TimeoutError:
             raise timeout_error(f"no answer within {self._context.config.timeout_s:g} s") from None
         except ModuleNotFoundError as error:
-            raise DestinationAway(f"the library {error.name} is missing: install garrison[outputs]") from None
+            raise DestinationUnavailable(
+                f"the library {error.name} is missing: install garrison[outputs]"
+            ) from None
         except (OSError, GarrisonError) as error:
-            raise DestinationAway(self.masked(failure_text(error))) from None
+            raise DestinationUnavailable(self.masked(failure_text(error))) from None
         except Exception as error:  # noqa: BLE001 - the usual traceback would show a library's text with its secrets
             frame = traceback.extract_tb(error.__traceback__)[-1]
             place = f"{type(error).__name__} in {frame.filename}:{frame.lineno}"
-            raise DestinationAway(self.masked(f"{place}: {error}")) from None
+            raise DestinationUnavailable(self.masked(f"{place}: {error}")) from None
 
 
 def failure_text(error: BaseException) -> str:

@@ -29,7 +29,7 @@ from garrison.outputs.destination import (
     BatchReceipt,
     BatchRefused,
     Destination,
-    DestinationAway,
+    DestinationUnavailable,
     OutputContext,
 )
 from garrison.outputs.store import DeadLetter, OutputStore
@@ -121,14 +121,15 @@ class OutputDelivery:
         """Try one batch; return the seconds until the next step."""
         try:
             wait_s = await self._deliver(*await self.open())
-        except (DestinationAway, StoreError) as error:
+        except (DestinationUnavailable, StoreError) as error:
             if not self._failure:
                 log.warning("Output '%s' fails; its alerts wait in the alert files: %s", self._name, error)
             self._failure = str(error)
             self._failures += 1
             await self._connection.close()
             return max(
-                self._backoff.next_s(), error.retry_after_s if isinstance(error, DestinationAway) else 0
+                self._backoff.next_s(),
+                error.retry_after_s if isinstance(error, DestinationUnavailable) else 0,
             )
         if self._is_waiting:
             return wait_s  # nothing was tried, so an earlier failure still counts
@@ -143,7 +144,7 @@ class OutputDelivery:
         is_at_end = backlog.has_room(1) and not await self._read(follower, backlog)
         await self._measure(backlog)
         if self._query is not None and not self._query.is_usable:
-            raise DestinationAway(self._query.problem)
+            raise DestinationUnavailable(self._query.problem)
         destination = await self._connection.destination()
         self._is_waiting = False
         if not (oldest := backlog.first(1)):

@@ -28,7 +28,7 @@ class BatchReceipt:
     refused: Mapping[int, str] = field(default_factory=dict)
 
 
-class DestinationAway(GarrisonError):
+class DestinationUnavailable(GarrisonError):
     """The destination accepts nothing now. The batch comes again after a backoff of at least `retry_after_s`."""
 
     def __init__(self, reason: str, retry_after_s: float = 0.0) -> None:
@@ -59,13 +59,13 @@ class OutputContext:
 class Destination(ABC):
     """One receiver of alerts. The constructor runs in a thread and may block; the methods must not.
 
-    After `DestinationAway`, an `OSError` or a timeout, `close` is called, and `start` again before the next try.
+    After `DestinationUnavailable`, an `OSError` or a timeout, `close` is called, and `start` again before the next try.
     """
 
     max_batch = 1000
     """Alerts in one batch."""
 
-    timeout_error: type[DestinationAway | BatchRefused] = DestinationAway
+    timeout_error: type[DestinationUnavailable | BatchRefused] = DestinationUnavailable
     """The meaning of a `send` that takes too long."""
 
     async def start(self) -> None:  # noqa: B027

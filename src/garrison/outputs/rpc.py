@@ -6,22 +6,22 @@ from typing import Annotated
 
 from msgspec import Struct
 
-from garrison.core.rpc import Acknowledged, Question, Via, row, text_limit
+from garrison.core.rpc import Acknowledged, Request, Via, rpc, text_limit
 
 TEST_TIMEOUT_S = 8.0
 """Time for the test of a destination. It is shorter than the timeout of an API request."""
 
 
-@row("test_output", Via.SOCKET)
-class SendTestAlert(Question[Acknowledged], frozen=True):
+@rpc("test_output", Via.SOCKET)
+class SendTestAlert(Request[Acknowledged], frozen=True):
     """Send a test alert through one output of `node`, or of the asked node. A refusal has the reason of the failure."""
 
     output: Annotated[str, text_limit(128)]
     node: Annotated[str, text_limit(128)] = ""
 
 
-@row("test_own_output", Via.CALL, 2 * TEST_TIMEOUT_S)
-class SendOwnTestAlert(Question[Acknowledged], frozen=True):
+@rpc("test_own_output", Via.CALL, 2 * TEST_TIMEOUT_S)
+class SendOwnTestAlert(Request[Acknowledged], frozen=True):
     """`SendTestAlert` on its way to the node that has the output."""
 
     output: Annotated[str, text_limit(128)]
@@ -33,16 +33,16 @@ class QueuedLetters(Struct, frozen=True):
     letters: int
 
 
-@row("resend_dead_letters", Via.SOCKET)
-class ResendDeadLetters(Question[QueuedLetters], frozen=True):
+@rpc("resend_dead_letters", Via.SOCKET)
+class ResendDeadLetters(Request[QueuedLetters], frozen=True):
     """Send the dead letters of one output of `node`, or of the asked node, again."""
 
     output: Annotated[str, text_limit(128)]
     node: Annotated[str, text_limit(128)] = ""
 
 
-@row("resend_own_dead_letters", Via.CALL, 2 * TEST_TIMEOUT_S)
-class ResendOwnDeadLetters(Question[QueuedLetters], frozen=True):
+@rpc("resend_own_dead_letters", Via.CALL, 2 * TEST_TIMEOUT_S)
+class ResendOwnDeadLetters(Request[QueuedLetters], frozen=True):
     """`ResendDeadLetters` on its way to the node that has the output."""
 
     output: Annotated[str, text_limit(128)]

@@ -25,7 +25,7 @@ from garrison.outputs.catalog import make_destination
 from garrison.outputs.connection_client import DestinationConnection
 from garrison.outputs.cursor import OutputCursor
 from garrison.outputs.delivery import OutputDelivery
-from garrison.outputs.destination import BatchRefused, DestinationAway, OutputContext
+from garrison.outputs.destination import BatchRefused, DestinationUnavailable, OutputContext
 from garrison.outputs.rpc import TEST_TIMEOUT_S
 from garrison.outputs.states.ports import StateSources
 from garrison.outputs.store import OutputStore
@@ -154,7 +154,7 @@ class OutputSet:
         try:
             async with asyncio.timeout(TEST_TIMEOUT_S):
                 failure = (await connection.send([alert])).refused.get(0)
-        except (DestinationAway, BatchRefused) as error:
+        except (DestinationUnavailable, BatchRefused) as error:
             failure = str(error)
         except TimeoutError:
             failure = f"no answer within {TEST_TIMEOUT_S:g} s"

@@ -25,7 +25,7 @@ from garrison.analysis.explain import explain_lines, explain_values
 from garrison.analysis.program import Program
 from garrison.analysis.trace import TracingAnalyzer, debug_lines
 from garrison.config.model import RuleTestConfig
-from garrison.core.errors import Fault
+from garrison.core.errors import Diagnostic
 
 MAX_REQUEST_BYTES = 65_535
 """The protocol of the log test fixes this size."""
@@ -196,7 +196,7 @@ def too_long() -> dict[str, Any]:
     return failure(TOO_LONG, "(7315): Failure to receive message: size is bigger than expected")
 
 
-def not_loaded(faults: Sequence[Fault], warnings: Sequence[str] = ()) -> dict[str, Any]:
+def not_loaded(faults: Sequence[Diagnostic], warnings: Sequence[str] = ()) -> dict[str, Any]:
     """The reply when the ruleset is broken, with its faults."""
     messages = [*warnings, *(f"ERROR: {fault}" for fault in faults if not fault.is_warning)]
     messages = [*messages[: MAX_MESSAGES - 1], "ERROR: (7311): Failure to initializing session"]

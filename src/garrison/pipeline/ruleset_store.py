@@ -20,7 +20,7 @@ from garrison.analysis.ruleset_reader import load_ruleset
 from garrison.analysis.source import Source, SourceFile, Thresholds
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
-from garrison.core.errors import Fault, RuleError, StoreError
+from garrison.core.errors import Diagnostic, RuleError, StoreError
 from garrison.core.files import write_atomic
 from garrison.core.garbage import no_collection
 from garrison.core.log import ProgramAdapter
@@ -175,7 +175,7 @@ def _from_json(value: Any, thresholds: Thresholds) -> Source:
     )
 
 
-def _summary(errors: list[Fault]) -> str:
+def _summary(errors: list[Diagnostic]) -> str:
     paths = list(dict.fromkeys(fault.path for fault in errors))
     count = f"{len(errors)} error{'s' if len(errors) > 1 else ''} in {_listed(tuple(paths))}"
     return f"{count}; first: {errors[0]}" if errors else "no fault is known"

@@ -18,15 +18,15 @@ from typing import Protocol
 
 from garrison.alerts.json_text import encode_json
 from garrison.config.home import Home
-from garrison.config.model import JournalMode
+from garrison.config.model import WalMode
 from garrison.core.clock import Clock
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, Wakeup, first_of
 from garrison.ingest.protocol.message_reader import read_event
 from garrison.ingest.wal import (
-    EventJournal,
-    JournalRecord,
     LeftSegment,
+    WalRecord,
+    WriteAheadLog,
     check_owner,
     journal_folder,
 )
@@ -44,7 +44,7 @@ MAX_STEP_BYTES = 4 << 20
 log = logging.getLogger(__name__)
 
 
-class JournaledAnalysis(Protocol):
+class ReplayTarget(Protocol):
     """The analysis, in this process or in another; see `EventPipeline`."""
 
     def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool: ...
@@ -54,14 +54,14 @@ class JournaledAnalysis(Protocol):
     async def room(self) -> None: ...
 
 
-class NodeJournals:
+class NodeWals:
     """All event journals of one node. `ban` gets the id of a fatal event, because its agent sends it again."""
 
     def __init__(
         self,
         home: Home,
         mode: int,
-        analysis: JournaledAnalysis,
+        analysis: ReplayTarget,
         agent_of: Callable[[str], Agent | None],
         ban: Callable[[bytes], None],
         clock: Clock,
@@ -71,14 +71,14 @@ class NodeJournals:
         self._agent_of = agent_of
         self._ban = ban
         self._clock = clock
-        self._folders = {journal_folder(home, each) for each in JournalMode}  # the mode may have changed
-        self._syslog = EventJournal(home, mode, "syslog", clock)
-        self._api = EventJournal(home, mode, "api", clock)
+        self._folders = {journal_folder(home, each) for each in WalMode}  # the mode may have changed
+        self._syslog = WriteAheadLog(home, mode, "syslog", clock)
+        self._api = WriteAheadLog(home, mode, "api", clock)
         self._fatal_texts: set[bytes] = set()
         self._left: deque[Path] = deque()
         self._wakeup = Wakeup()
         self._fault = ""
-        self.agents = EventJournal(home, mode, "agents", clock)
+        self.agents = WriteAheadLog(home, mode, "agents", clock)
         self.skipped = 0
         """Messages that a replay could not pass on: fatal ones, those without a key, and one for a damaged end."""
         self.replayed = asyncio.Event()
@@ -188,7 +188,7 @@ class NodeJournals:
             done = end
         return True
 
-    def _events(self, record: JournalRecord, queue: str) -> Iterator[Event]:
+    def _events(self, record: WalRecord, queue: str) -> Iterator[Event]:
         if not record.is_sealed:
             yield from ((queue, record.source.encode(), line, record.at, b"") for line in record.messages)
             return

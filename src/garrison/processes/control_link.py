@@ -1,7 +1,7 @@
 """The control stream between the hub and one child process. Both ends are alike.
 
     send(message)              sends a message in order
-    await ask(question)        returns the answer, or raises `ProcessAway`
+    await ask(question)        returns the answer, or raises `ProcessUnavailable`
 
 The unsent data is bounded: a process that stops reading is cut off.
 """
@@ -17,7 +17,7 @@ from garrison.core.errors import GarrisonError, PeerError
 from garrison.core.tasks import TaskSet
 from garrison.processes import messages
 from garrison.processes.frames import ProcessFrameReader, encode_frame
-from garrison.processes.messages import AskChild, ChildAnswer, Message, NoAnswer, Question, Value
+from garrison.processes.messages import AskChild, ChildAnswer, Message, NoAnswer, Request, Value
 
 MAX_WAITING_BYTES = 32 << 20
 """Unsent data. It holds a change of a hundred thousand agents."""
@@ -28,10 +28,10 @@ HIGH_BYTES = 2 << 20
 log = logging.getLogger(__name__)
 
 Receiver = Callable[[Message], None]
-Answering = Callable[[Question], Awaitable[Value]]
+Answering = Callable[[Request], Awaitable[Value]]
 
 
-class ProcessAway(GarrisonError):
+class ProcessUnavailable(GarrisonError):
     """The other process has ended, or cannot answer."""
 
 
@@ -71,16 +71,16 @@ class ControlLink(asyncio.Protocol):
         if transport.get_write_buffer_size() > MAX_WAITING_BYTES:
             self._break("it does not read")
 
-    async def ask(self, question: Question) -> Value:
-        """The answer of the other process; `ProcessAway` when there is none."""
+    async def ask(self, request: Request) -> Value:
+        """The answer of the other process; `ProcessUnavailable` when there is none."""
         if self._transport is None or self._transport.is_closing():
-            raise ProcessAway("the other process is gone")
+            raise ProcessUnavailable("the other process is gone")
         self._number += 1
         number = self._number
         future: asyncio.Future[Value] = asyncio.get_running_loop().create_future()
         self._open[number] = future
         try:
-            self.send(AskChild(number, question))
+            self.send(AskChild(number, request))
             return await future
         finally:
             self._open.pop(number, None)
@@ -135,13 +135,13 @@ class ControlLink(asyncio.Protocol):
             case NoAnswer(number=number, reason=reason):
                 future = self._open.get(number)
                 if future is not None and not future.done():
-                    future.set_exception(ProcessAway(reason))
+                    future.set_exception(ProcessUnavailable(reason))
             case _:
                 self._receive(message)
 
-    async def _reply(self, number: int, question: Question) -> None:
+    async def _reply(self, number: int, request: Request) -> None:
         try:
-            value = await self._answer(question)
+            value = await self._answer(request)
         except GarrisonError as error:
             self.send(NoAnswer(number, str(error)[:1000]))
         except Exception:
@@ -154,7 +154,7 @@ class ControlLink(asyncio.Protocol):
         self._transport = None
         for future in self._open.values():
             if not future.done():
-                future.set_exception(ProcessAway("the other process ended"))
+                future.set_exception(ProcessUnavailable("the other process ended"))
         self._has_room.set()
         self.closed.set()
         self._lost(self._why or (str(error) if error is not None else ""))

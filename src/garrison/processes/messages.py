@@ -403,7 +403,7 @@ class EventsWritten(Message, frozen=True):
 
 # -- the streams
 
-Question = (
+Request = (
     LookUpAgent
     | Claim
     | MayTake
@@ -425,7 +425,7 @@ class AskChild(Message, frozen=True):
     """A question. `ChildAnswer` or `NoAnswer` with the same number follows."""
 
     number: Count
-    question: Question
+    question: Request
 
 
 class ChildAnswer(Message, frozen=True):

@@ -18,7 +18,7 @@ from typing import Any
 
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.errors import ConfigError, Fault
+from garrison.core.errors import ConfigError, Diagnostic
 from garrison.core.process import die_with_parent, exit_text, python_command
 from garrison.core.tasks import Backoff, Stop, first_of, pause, start
 from garrison.processes.control_link import Answering, ControlLink
@@ -103,7 +103,7 @@ class Child:
             except OSError as error:
                 log.error("%s cannot be started: %s", self.role.name.capitalize(), error.strerror or error)
             if self.failure:
-                fault = Fault(path=self.role.name, line=0, found=self.failure, expected="")
+                fault = Diagnostic(path=self.role.name, line=0, found=self.failure, expected="")
                 raise ConfigError([fault])
             if stop.is_set():
                 return

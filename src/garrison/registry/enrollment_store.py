@@ -35,7 +35,7 @@ DEFAULT_FORCE = ForceConfig()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class EnrollOrder:
+class NewAgent:
     """A checked request for a new agent.
 
     `source` is the address of the requester. `reserved_name` is the host's own name, which no agent may take. Only tools
@@ -96,7 +96,7 @@ class EnrollmentStore:
         self._offers: OrderedDict[str, int] = OrderedDict()
         """Agent id -> revision of its name claim, until the agent has its key."""
 
-    async def enroll(self, order: EnrollOrder) -> Agent:
+    async def enroll(self, order: NewAgent) -> Agent:
         """See `Registry.enroll`."""
         now = self._clock.now().timestamp()
         holder = await self._holder_of_address(order)
@@ -127,14 +127,14 @@ class EnrollmentStore:
             revision = claim.revision
         await self._records.end_offer(agent, revision)
 
-    async def _holder_of_address(self, order: EnrollOrder) -> Agent | None:
+    async def _holder_of_address(self, order: NewAgent) -> Agent | None:
         if order.ip == "any":
             return None
         if not is_single(order.ip):
             return next((agent for agent in self._table.agents() if agent.ip == order.ip), None)
         return self._table.by_address(order.ip) or await self._lookup.claimant(model.address_key(order.ip))
 
-    async def _is_repeated(self, holder: Agent, order: EnrollOrder) -> bool:
+    async def _is_repeated(self, holder: Agent, order: NewAgent) -> bool:
         """True when an earlier request with the same content created `holder`, and its answer may have been lost."""
         status = self._status_of(holder.id)
         never_seen = status is None or status.state == "never_connected"
@@ -144,7 +144,7 @@ class EnrollmentStore:
         claim = await self._records.name_claim(holder)
         return claim is not None and model.decode_claim(claim.value).offered_to == order.source
 
-    async def _replace(self, holder: Agent, order: EnrollOrder, now: float, text: str, code: int) -> None:
+    async def _replace(self, holder: Agent, order: NewAgent, now: float, text: str, code: int) -> None:
         status = self._status_of(holder.id) or AgentStatus(id=holder.id)
         reason = why_not_replace(NameHolder(holder, status), order.force, order.key_hash, now)
         if reason is not None:
@@ -152,7 +152,7 @@ class EnrollmentStore:
         log.info("Duplicate name. Removing old agent '%s' (id '%s').", holder.name, holder.id)
         await self._records.remove(holder.id, purge=False)
 
-    async def _add(self, order: EnrollOrder, now: float) -> Agent:
+    async def _add(self, order: NewAgent, now: float) -> Agent:
         agent = Agent(
             id=order.id or "",
             name=order.name,

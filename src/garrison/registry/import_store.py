@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from garrison.core.clock import Clock
-from garrison.core.errors import EngineAway, Fault, Refused
+from garrison.core.errors import ClusterUnavailable, Diagnostic, Refused
 from garrison.registry.enrollment_store import add_agent
 from garrison.registry.importing import DEFAULT_GROUPS, ImportPlan
 from garrison.registry.model import Agent
@@ -28,15 +28,15 @@ class ImportStore:
         self._clock = clock
 
     async def carry_out(self, plan: ImportPlan, path: str) -> ImportPlan:
-        """The plan with a fault for each refused agent. `EngineAway` when the engine stays away; added agents stay."""
-        refused: list[Fault] = []
+        """The plan with a fault for each refused agent. `ClusterUnavailable` when the engine stays away; added agents stay."""
+        refused: list[Diagnostic] = []
         for first in range(0, len(plan.add), MAX_IMPORTED_AT_ONCE):
             refused += await self._add_with_retries(plan.add[first : first + MAX_IMPORTED_AT_ONCE], path)
         for identity, wanted in plan.regroup:
             await self._records.change(identity, _with_first_groups(wanted))
         return replace(plan, faults=(*plan.faults, *refused))
 
-    async def _add_with_retries(self, agents: Sequence[Agent], path: str) -> list[Fault]:
+    async def _add_with_retries(self, agents: Sequence[Agent], path: str) -> list[Diagnostic]:
         """Adds some agents and returns a fault for each refused agent.
 
         After a lost answer, or when another node imports the same file, some agents may be written already. The next try
@@ -49,7 +49,7 @@ class ImportStore:
                 if not is_sure:
                     left = [agent for agent in agents if not await self._records.has(agent)]
                 refused = await self._add(left)
-            except EngineAway:
+            except ClusterUnavailable:
                 if self._clock.monotonic() >= until:
                     raise
                 await self._clock.sleep(1.0)
@@ -57,7 +57,9 @@ class ImportStore:
                 continue
             if not refused or len(refused) >= blocked:
                 return [
-                    Fault(path=path, line=0, found=f"agent {agent.id} '{agent.name}'", expected=str(error))
+                    Diagnostic(
+                        path=path, line=0, found=f"agent {agent.id} '{agent.name}'", expected=str(error)
+                    )
                     for agent, error in refused
                 ]
             blocked, is_sure = len(refused), False

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from garrison.core.errors import Fault, PeerError
+from garrison.core.errors import Diagnostic, PeerError
 from garrison.core.log import printable
 from garrison.registry.model import Agent
 from garrison.wire.address import is_single, parse_registered
@@ -40,7 +40,7 @@ class ImportPlan:
 
     add: tuple[Agent, ...]
     present: int
-    faults: tuple[Fault, ...]
+    faults: tuple[Diagnostic, ...]
     regroup: tuple[tuple[str, tuple[str, ...]], ...] = ()
 
     @property
@@ -82,7 +82,7 @@ class _Planner:
         self._removed: dict[str, Agent] = {}
         self._regroup: list[tuple[str, tuple[str, ...]]] = []
         self._present = 0
-        self._faults: list[Fault] = []
+        self._faults: list[Diagnostic] = []
 
     def take(self, number: int, line: str) -> None:
         """Plans one line."""
@@ -161,7 +161,7 @@ class _Planner:
 
     def _fault(self, number: int, found: str, expected: str) -> None:
         self._faults.append(
-            Fault(path=self._path, line=number, found=printable(found, 300), expected=expected)
+            Diagnostic(path=self._path, line=number, found=printable(found, 300), expected=expected)
         )
 
     def finish(self) -> ImportPlan:

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 
 from garrison.core.clock import Clock
-from garrison.core.errors import EngineAway, FabricError, PeerError
+from garrison.core.errors import ClusterUnavailable, CoordinationError, PeerError
 from garrison.core.limits.rate import RateLimit
 from garrison.registry import model
 from garrison.registry.agent_table import AgentTable
@@ -40,7 +40,7 @@ class AgentLookup:
         """
 
     async def find(self, identity: str) -> Agent | None:
-        """The live agent of that id; None when there is none. `FabricError` when the engine cannot be asked now."""
+        """The live agent of that id; None when there is none. `CoordinationError` when the engine cannot be asked now."""
         if (
             (agent := self._table.agent(identity)) is not None
             or not identity.isdecimal()
@@ -74,11 +74,11 @@ class AgentLookup:
         if unknown_since is not None and now - unknown_since < UNKNOWN_FOR_S:
             return None
         if not self.limit.allows("engine", now):
-            raise EngineAway(f"more than {LOOKUPS_PER_S} agents are looked up in a second")
+            raise ClusterUnavailable(f"more than {LOOKUPS_PER_S} agents are looked up in a second")
         try:
-            self._sync.demand_attached()
+            self._sync.require_attached()
             agent = await read()
-        except FabricError:
+        except CoordinationError:
             if not is_old and unknown_since is None:
                 self.failures += 1
             raise
@@ -97,7 +97,7 @@ class AgentLookup:
         try:
             return await self._read_agent(model.decode_claim(claim.value).id) if claim is not None else None
         except PeerError as error:
-            raise FabricError(f"the entry of this address is damaged: {error.reason}") from error
+            raise CoordinationError(f"the entry of this address is damaged: {error.reason}") from error
 
     def _note_unknown(self, key: str) -> None:
         self._unknown[key] = self._clock.monotonic()

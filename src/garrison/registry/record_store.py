@@ -73,7 +73,7 @@ class RecordStore:
 
     async def remove(self, identity: str, purge: bool) -> Agent:
         """See `Registry.remove`."""
-        self._sync.demand_attached()
+        self._sync.require_attached()
         bucket = await self._sync.bucket()
         for _ in range(MAX_CHANGE_TRIES):
             agent = await _read(bucket, identity)
@@ -103,7 +103,7 @@ class RecordStore:
 
         `known` is tried first. It saves a read when the engine still has the same record.
         """
-        self._sync.demand_attached()
+        self._sync.require_attached()
         bucket = await self._sync.bucket()
         for _ in range(MAX_CHANGE_TRIES):
             before = known if known is not None and known.revision else await _read(bucket, identity)

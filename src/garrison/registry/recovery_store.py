@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from garrison.coordination.link import MAX_TOGETHER, Bucket, BucketWrite
 from garrison.coordination.table_id import TableCopy, stored_table_id
-from garrison.core.errors import Conflict, EngineAway, PeerError
+from garrison.core.errors import ClusterUnavailable, Conflict, PeerError
 from garrison.registry import model
 from garrison.registry.model import Agent, NameClaim
 from garrison.registry.recovery import RecoveryPlan, plan_recovery, plan_update
@@ -40,7 +40,7 @@ async def plan_from(bucket: Bucket, snapshot: Sequence[Agent], copy: TableCopy) 
 
 
 async def write_back(bucket: Bucket, snapshot: Sequence[Agent], copy: TableCopy) -> RecoveryPlan:
-    """The plan that was carried out; `EngineAway` when the engine did not take all of it."""
+    """The plan that was carried out; `ClusterUnavailable` when the engine did not take all of it."""
     first = await plan_from(bucket, snapshot, copy)
     plan, tries = first, 0
     while True:
@@ -49,11 +49,11 @@ async def write_back(bucket: Bucket, snapshot: Sequence[Agent], copy: TableCopy)
             return first
         except (
             Conflict,
-            EngineAway,
+            ClusterUnavailable,
         ) as error:  # another write came between, or an answer was lost: compare again
             tries += 1
             if tries == MAX_TRIES:
-                raise EngineAway(
+                raise ClusterUnavailable(
                     f"the agents are not all restored yet, run the command again: {error}"
                 ) from error
             log.info("Restoring agents continues: %s", error)

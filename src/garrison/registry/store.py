@@ -26,10 +26,10 @@ from garrison.config.home import Home
 from garrison.coordination.link import ClusterLink
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.errors import EngineLost, FabricError
+from garrison.core.errors import ClusterDataLost, CoordinationError
 from garrison.core.tasks import Stop, TaskSet, keep_running
 from garrison.registry.agent_table import AgentTable
-from garrison.registry.enrollment_store import EnrollmentStore, EnrollOrder, StatusLookup
+from garrison.registry.enrollment_store import EnrollmentStore, NewAgent, StatusLookup
 from garrison.registry.import_store import ImportStore
 from garrison.registry.importing import Groups, ImportPlan, highest, plan_import
 from garrison.registry.keys_view import RegistryView
@@ -123,14 +123,14 @@ class Registry(AgentTable):
         """See `AgentLookup.find_address`."""
         return await self.lookup.find_address(ip)
 
-    async def enroll(self, order: EnrollOrder) -> Agent:
-        """The new agent. `EngineAway`, or `Refused` with the texts and codes of spec 2.3 and 2.9.
+    async def enroll(self, order: NewAgent) -> Agent:
+        """The new agent. `ClusterUnavailable`, or `Refused` with the texts and codes of spec 2.3 and 2.9.
 
         A repeated request from the same address gets the same agent, until the agent has confirmed its key.
         """
-        self.sync.demand_attached()
+        self.sync.require_attached()
         if reason := self.suspended():
-            raise EngineLost(reason)
+            raise ClusterDataLost(reason)
         return await self._enrollments.enroll(order)
 
     async def confirm_delivery(self, identity: str) -> None:
@@ -141,9 +141,9 @@ class Registry(AgentTable):
         if (agent := self.agent(identity)) is None:
             return
         try:
-            self.sync.demand_attached()
+            self.sync.require_attached()
             await self._enrollments.confirm_delivery(agent)
-        except FabricError as error:
+        except CoordinationError as error:
             log.debug("delivery to agent %s not noted: %s", identity, error)
 
     async def remove(self, identity: str, purge: bool) -> Agent:
@@ -181,7 +181,7 @@ class Registry(AgentTable):
         plan = await asyncio.to_thread(plan_import, text, known, self._clock.now().timestamp(), path, groups)
         if is_tried:
             return plan
-        self.sync.demand_attached()
+        self.sync.require_attached()
         done = await self._imports.carry_out(plan, path)
         self.highest_id = max(self.highest_id, highest(plan.add))
         return done

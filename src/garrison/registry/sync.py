@@ -15,7 +15,7 @@ from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLin
 from garrison.coordination.table_id import TableCopy, TableId, decode_table_id, is_mass_removal, read_table_id
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.errors import EngineLost, PeerError
+from garrison.core.errors import ClusterDataLost, PeerError
 from garrison.core.tasks import Stop, follow, pause
 from garrison.registry import model
 from garrison.registry.agent_table import AgentTable
@@ -120,10 +120,10 @@ class RegistrySync:
     def _is_ahead(self) -> bool:
         return self._is_detached or (self._lacks_newest and bool(self._kept))
 
-    def demand_attached(self) -> None:
-        """Raises `EngineLost` while the engine has another table than this node, or an older one."""
+    def require_attached(self) -> None:
+        """Raises `ClusterDataLost` while the engine has another table than this node, or an older one."""
         if self._is_ahead():
-            raise EngineLost(self.alarm())
+            raise ClusterDataLost(self.alarm())
 
     async def _follow(self, bucket: Bucket, stop: Stop) -> None:
         """Applies the table's changes until `stop`, or until the engine has another table."""

@@ -34,7 +34,7 @@ from garrison.vulnerabilities.rpc import (
     PublishDecisions,
     PublishedFeed,
     PublishFeed,
-    SendFeedPiece,
+    SendFeedChunk,
 )
 
 
@@ -48,29 +48,29 @@ class VulnerabilityCommands:
         self._publishing = asyncio.Lock()
 
     @handler
-    async def _piece(self, asked: SendFeedPiece) -> Acknowledged:
+    async def _piece(self, request: SendFeedChunk) -> Acknowledged:
         self._deps.require_trusted()
-        await asyncio.to_thread(self._folder.append, asked.upload, asked.content)
+        await asyncio.to_thread(self._folder.append, request.upload, request.content)
         return Acknowledged()
 
     @handler
-    async def _import(self, asked: ImportFeed) -> FeedImport:
-        deps, upload, parts = self._deps, self._folder.upload(asked.upload), []
+    async def _import(self, request: ImportFeed) -> FeedImport:
+        deps, upload, parts = self._deps, self._folder.upload(request.upload), []
         deps.require_trusted()
         try:
-            signer = asked.signer or deps.config.signer
+            signer = request.signer or deps.config.signer
             present = self._present(signer)
             trusted = signer or (present.signer if present else "")
-            check = FeedCheckRequest(asked.upload, deps.clock.now(), trusted)
+            check = FeedCheckRequest(request.upload, deps.clock.now(), trusted)
             feed = await self._client.ask(check, PublishedFeed)
-            order = PublishFeed(feed, signer, asked.allows_older, asked_by=asked.asked_by)
+            order = PublishFeed(feed, signer, request.allows_older, asked_by=request.asked_by)
             check_successor(present, order)  # so that a refused feed never reaches the engine
             with upload.open("rb") as file:
                 while part := await asyncio.to_thread(file.read, PART_BYTES):
                     parts.append(await deps.shared.changes.put_content(part))
         finally:
             upload.unlink(missing_ok=True)
-        done = await deps.dispatcher.ask_master(replace(order, feed=replace(feed, parts=tuple(parts))))
+        done = await deps.dispatcher.call_master(replace(order, feed=replace(feed, parts=tuple(parts))))
         await deps.shared.until_here(FEED, lambda _: self._folder.published() == done.feed)
         return done
 
@@ -86,34 +86,34 @@ class VulnerabilityCommands:
             return None
 
     @handler
-    async def _publish_feed(self, asked: PublishFeed) -> FeedImport:
+    async def _publish_feed(self, request: PublishFeed) -> FeedImport:
         """The parts come first and the old ones go last, so that each step leaves a whole feed."""
         async with self._publishing:
             await self._catch_up()
-            present, changes = self._present(asked.signer), self._deps.shared.changes
-            check_successor(present, asked)
-            feed = present if present and present.digest == asked.feed.digest else asked.feed
+            present, changes = self._present(request.signer), self._deps.shared.changes
+            check_successor(present, request)
+            feed = present if present and present.digest == request.feed.digest else request.feed
             for digest in feed.parts:
-                await changes.change_file(part_path(digest), digest, who=asked.asked_by)
-            await self._write(FEED, feed, asked.asked_by)
+                await changes.change_file(part_path(digest), digest, who=request.asked_by)
+            await self._write(FEED, feed, request.asked_by)
             for path in self._folder.parts() - set(map(part_path, feed.parts)):
                 await changes.change_file(path, None)
         return FeedImport(feed, is_new=feed is not present)
 
     @handler
-    async def _decisions(self, asked: ListDecisions) -> Sequence[FindingDecision]:
+    async def _decisions(self, request: ListDecisions) -> Sequence[FindingDecision]:
         return self._folder.decisions()
 
     @handler
-    async def _decide(self, asked: ChangeDecisions) -> DecisionChange:
+    async def _decide(self, request: ChangeDecisions) -> DecisionChange:
         self._deps.require_trusted()
-        done = await self._deps.dispatcher.ask_master(PublishDecisions(asked))
+        done = await self._deps.dispatcher.call_master(PublishDecisions(request))
         await self._deps.shared.until_here(DECISIONS, lambda here: here == done.digest)
         return done
 
     @handler
-    async def _publish_decisions(self, asked: PublishDecisions) -> DecisionChange:
-        change = asked.change
+    async def _publish_decisions(self, request: PublishDecisions) -> DecisionChange:
+        change = request.change
         async with self._publishing:
             await self._catch_up()
             known = {each.id: each for each in self._folder.decisions()}

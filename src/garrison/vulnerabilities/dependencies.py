@@ -12,7 +12,7 @@ from garrison.coordination.link import ClusterLink
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import Refused
-from garrison.core.rpc import Question
+from garrison.core.rpc import Request
 from garrison.filesync.sync import SharedFiles
 from garrison.registry.model import Agent
 from garrison.registry.store import Registry
@@ -47,7 +47,7 @@ class VulnerabilityDependencies:
     is_restricted: bool
     is_master: Callable[[], bool]
     hosts_moment: Callable[[], int]
-    run_noted: Callable[[Question[Any], str], Awaitable[Any]]
+    run_noted: Callable[[Request[Any], str], Awaitable[Any]]
 
     def require_trusted(self) -> None:
         """Raise `Refused` on a restricted node."""

@@ -12,15 +12,15 @@ _MONTH = timedelta(days=35)
 """Microsoft publishes on the second Tuesday of a month."""
 
 
-def check_successor(present: PublishedFeed | None, asked: PublishFeed) -> None:
+def check_successor(present: PublishedFeed | None, request: PublishFeed) -> None:
     """Raise FeedError unless the feed may replace the present one. The first import sets the trusted signer."""
-    new = asked.feed
-    check_signer(new.signer, asked.signer or (present or new).signer)
+    new = request.feed
+    check_signer(new.signer, request.signer or (present or new).signer)
     if new.summary.built > new.imported + timedelta(days=1):  # it would block all later feeds
         raise FeedError(
             f"The feed was built in the future ({new.summary.built:%Y-%m-%d}). Check both clocks."
         )
-    if present and not asked.allows_older and (loss := _loss(present.summary, new.summary)):
+    if present and not request.allows_older and (loss := _loss(present.summary, new.summary)):
         raise FeedError(f"The feed {loss}. Import it with --allow-older if you want that.")
 
 

@@ -6,7 +6,7 @@ import asyncio
 
 import msgspec
 
-from garrison.core.errors import FabricError, Refused
+from garrison.core.errors import CoordinationError, Refused
 from garrison.core.request_process import RequestProcess
 from garrison.core.rpc import T, encode
 from garrison.hosts.schema import agent_number
@@ -54,11 +54,13 @@ class FindingClient:
         return FindingContext(deps.clock.now(), deps.folder.copy_of(feed).name, members)
 
     async def ask(self, request: FindingRequest, kind: type[T]) -> T:
-        """Return the answer. Raises `Refused` with the process's reason, and `FabricError` if it failed."""
+        """Return the answer. Raises `Refused` with the process's reason, and `CoordinationError` if it failed."""
         try:
             data = await self.process.exchange(encode(request), MAX_REQUEST_S)
         except ChildProcessError as error:
-            raise FabricError(f"the findings process {error}; the next request starts a new one") from error
+            raise CoordinationError(
+                f"the findings process {error}; the next request starts a new one"
+            ) from error
         reply = msgspec.json.decode(data, type=FindingReply)
         if reply.error:
             raise Refused(reply.error, 1307)

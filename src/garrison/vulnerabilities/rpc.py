@@ -13,10 +13,10 @@ from garrison.core.rpc import (
     Acknowledged,
     Count,
     Name,
-    Question,
-    SignedQuestion,
+    Request,
+    SignedRequest,
     Via,
-    row,
+    rpc,
     text_limit,
 )
 from garrison.vulnerabilities import reports
@@ -58,16 +58,16 @@ class FeedImport(Struct, frozen=True):
     is_new: bool
 
 
-@row("feed_piece", Via.SOCKET)
-class SendFeedPiece(Question[Acknowledged], frozen=True):
+@rpc("feed_piece", Via.SOCKET)
+class SendFeedChunk(Request[Acknowledged], frozen=True):
     """Append to an upload."""
 
     upload: UploadName
     content: Annotated[bytes, Meta(max_length=PIECE_BYTES)]
 
 
-@row("feed_import", Via.SOCKET)
-class ImportFeed(SignedQuestion[FeedImport], frozen=True):
+@rpc("feed_import", Via.SOCKET)
+class ImportFeed(SignedRequest[FeedImport], frozen=True):
     """Check an upload and give it to all nodes. `signer` is the key to trust from now on; empty keeps the present one."""
 
     upload: UploadName
@@ -75,8 +75,8 @@ class ImportFeed(SignedQuestion[FeedImport], frozen=True):
     allows_older: bool = False
 
 
-@row("feed_publish", Via.CALL, PUBLISH_WITHIN_S)
-class PublishFeed(SignedQuestion[FeedImport], frozen=True):
+@rpc("feed_publish", Via.CALL, PUBLISH_WITHIN_S)
+class PublishFeed(SignedRequest[FeedImport], frozen=True):
     """Let the master publish a feed whose parts are in the engine."""
 
     feed: PublishedFeed
@@ -84,13 +84,13 @@ class PublishFeed(SignedQuestion[FeedImport], frozen=True):
     allows_older: bool = False
 
 
-@row("feed_status", Via.SOCKET)
-class ShowFeed(Question[reports.FeedStatus], frozen=True):
+@rpc("feed_status", Via.SOCKET)
+class ShowFeed(Request[reports.FeedStatus], frozen=True):
     """Return the feed of this node."""
 
 
-@row("decisions", Via.SOCKET)
-class ListDecisions(Question[Sequence[FindingDecision]], frozen=True):
+@rpc("decisions", Via.SOCKET)
+class ListDecisions(Request[Sequence[FindingDecision]], frozen=True):
     """Return all decisions, including expired ones."""
 
 
@@ -102,16 +102,16 @@ class DecisionChange(Struct, frozen=True):
     digest: str
 
 
-@row("decide", Via.SOCKET)
-class ChangeDecisions(SignedQuestion[DecisionChange], frozen=True):
+@rpc("decide", Via.SOCKET)
+class ChangeDecisions(SignedRequest[DecisionChange], frozen=True):
     """Add or replace decisions, or remove one by its id. The asked node has the change when it answers."""
 
     add: Annotated[Sequence[FindingDecision], Meta(max_length=MAX_DECISIONS)] = ()
     remove: Name = ""
 
 
-@row("decisions_publish", Via.CALL, PUBLISH_WITHIN_S)
-class PublishDecisions(Question[DecisionChange], frozen=True):
+@rpc("decisions_publish", Via.CALL, PUBLISH_WITHIN_S)
+class PublishDecisions(Request[DecisionChange], frozen=True):
     """Let the master make the change."""
 
     change: ChangeDecisions
@@ -136,47 +136,47 @@ class FindingFilter(Struct, frozen=True, kw_only=True):
     days: Annotated[int, Meta(ge=1, le=MAX_TREND_DAYS)] = 30
 
 
-class FindingQuestion(Question[A], frozen=True):
+class FindingQuery(Request[A], frozen=True):
     """A question that the findings process answers."""
 
     wanted: FindingFilter = FindingFilter()
 
 
-@row("vulnerability_cves", Via.SOCKET)
-class ListCves(FindingQuestion[ReportPage[reports.FleetCve]], frozen=True):
+@rpc("vulnerability_cves", Via.SOCKET)
+class ListCves(FindingQuery[ReportPage[reports.FleetCve]], frozen=True):
     """Return the CVEs of the fleet."""
 
 
-@row("vulnerability_findings", Via.SOCKET)
-class ListFindings(FindingQuestion[ReportPage[reports.HostFinding]], frozen=True):
+@rpc("vulnerability_findings", Via.SOCKET)
+class ListFindings(FindingQuery[ReportPage[reports.HostFinding]], frozen=True):
     """Return findings, the worst first."""
 
 
-@row("vulnerability_hosts", Via.SOCKET)
-class ListExposedHosts(FindingQuestion[ReportPage[reports.HostExposure]], frozen=True):
+@rpc("vulnerability_hosts", Via.SOCKET)
+class ListExposedHosts(FindingQuery[ReportPage[reports.HostExposure]], frozen=True):
     """Return the hosts, the worst first."""
 
 
-@row("vulnerability_updates", Via.SOCKET)
-class ListPackageUpdates(FindingQuestion[ReportPage[reports.PackageUpdate]], frozen=True):
+@rpc("vulnerability_updates", Via.SOCKET)
+class ListPackageUpdates(FindingQuery[ReportPage[reports.PackageUpdate]], frozen=True):
     """Return the updates that close the most findings."""
 
 
-@row("vulnerability_summary", Via.SOCKET)
-class ShowExposure(FindingQuestion[reports.FleetExposure], frozen=True):
+@rpc("vulnerability_summary", Via.SOCKET)
+class ShowExposure(FindingQuery[reports.FleetExposure], frozen=True):
     """Return the numbers of findings."""
 
 
-@row("vulnerability_trend", Via.SOCKET)
-class ShowFindingTrend(FindingQuestion[reports.FindingTrend], frozen=True):
+@rpc("vulnerability_trend", Via.SOCKET)
+class ShowFindingTrend(FindingQuery[reports.FindingTrend], frozen=True):
     """Return the numbers of findings by day."""
 
 
-@row("vulnerability_explain", Via.SOCKET)
-class ExplainCve(FindingQuestion[reports.CveExplanation], frozen=True):
+@rpc("vulnerability_explain", Via.SOCKET)
+class ExplainCve(FindingQuery[reports.CveExplanation], frozen=True):
     """Return the verdict about the filter's one agent and its CVE."""
 
 
-@row("vulnerability_revisions", Via.SOCKET)
-class ListFindingRevisions(FindingQuestion[dict[str, str]], frozen=True):
+@rpc("vulnerability_revisions", Via.SOCKET)
+class ListFindingRevisions(FindingQuery[dict[str, str]], frozen=True):
     """Return a digest for each agent with findings. It changes when the agent's open findings change."""

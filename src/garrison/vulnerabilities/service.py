@@ -7,7 +7,7 @@ import logging
 from typing import Any
 
 from garrison.coordination.dispatcher import handler
-from garrison.core.errors import EngineAway, GarrisonError, StoreError
+from garrison.core.errors import ClusterUnavailable, GarrisonError, StoreError
 from garrison.core.log import printable
 from garrison.core.rpc import TABLE, A, answer_type
 from garrison.core.tasks import Stop, first_of, pause
@@ -67,7 +67,7 @@ class VulnerabilityService:
             try:
                 feed = await self._client.refresh()
                 wait_s = 0.0 if feed is None or await self._alerts.step(feed) else POLL_S
-            except EngineAway:  # the status has this problem already
+            except ClusterUnavailable:  # the status has this problem already
                 wait_s = POLL_S
             except GarrisonError as error:
                 self._note(fault, error)
@@ -122,7 +122,7 @@ class VulnerabilityService:
         """Return the number of alerts that were not raised since the start."""
         return {"vulnerability_alerts": self._alerts.omitted}
 
-    async def ask(self, question: rpc.FindingQuestion[A]) -> A:
+    async def ask(self, question: rpc.FindingQuery[A]) -> A:
         """Return the answer by this node's feed and host states; it is empty without a feed. Raises `Refused`."""
         self._deps.require_trusted()
         if feed := await self._client.refresh():
@@ -138,40 +138,40 @@ class VulnerabilityService:
         return await self.ask(rpc.ListFindingRevisions())
 
     @handler
-    async def _feed(self, asked: rpc.ShowFeed) -> reports.FeedStatus:
+    async def _feed(self, request: rpc.ShowFeed) -> reports.FeedStatus:
         faults = tuple(self._faults.values())
         if feed := await self._client.refresh():
             return reports.FeedStatus(feed.summary.built, feed.imported, feed.signer, self._sources(), faults)
         return reports.FeedStatus(problems=faults)
 
     @handler
-    async def _cves(self, asked: rpc.ListCves) -> ReportPage[reports.FleetCve]:
-        return await self.ask(asked)
+    async def _cves(self, request: rpc.ListCves) -> ReportPage[reports.FleetCve]:
+        return await self.ask(request)
 
     @handler
-    async def _findings(self, asked: rpc.ListFindings) -> ReportPage[reports.HostFinding]:
-        return await self.ask(asked)
+    async def _findings(self, request: rpc.ListFindings) -> ReportPage[reports.HostFinding]:
+        return await self.ask(request)
 
     @handler
-    async def _hosts(self, asked: rpc.ListExposedHosts) -> ReportPage[reports.HostExposure]:
-        return await self.ask(asked)
+    async def _hosts(self, request: rpc.ListExposedHosts) -> ReportPage[reports.HostExposure]:
+        return await self.ask(request)
 
     @handler
-    async def _updates(self, asked: rpc.ListPackageUpdates) -> ReportPage[reports.PackageUpdate]:
-        return await self.ask(asked)
+    async def _updates(self, request: rpc.ListPackageUpdates) -> ReportPage[reports.PackageUpdate]:
+        return await self.ask(request)
 
     @handler
-    async def _summary(self, asked: rpc.ShowExposure) -> reports.FleetExposure:
-        return await self.ask(asked)
+    async def _summary(self, request: rpc.ShowExposure) -> reports.FleetExposure:
+        return await self.ask(request)
 
     @handler
-    async def _trend(self, asked: rpc.ShowFindingTrend) -> reports.FindingTrend:
-        return await self.ask(asked)
+    async def _trend(self, request: rpc.ShowFindingTrend) -> reports.FindingTrend:
+        return await self.ask(request)
 
     @handler
-    async def _explain(self, asked: rpc.ExplainCve) -> reports.CveExplanation:
-        return await self.ask(asked)
+    async def _explain(self, request: rpc.ExplainCve) -> reports.CveExplanation:
+        return await self.ask(request)
 
     @handler
-    async def _revisions(self, asked: rpc.ListFindingRevisions) -> dict[str, str]:
-        return await self.ask(asked)
+    async def _revisions(self, request: rpc.ListFindingRevisions) -> dict[str, str]:
+        return await self.ask(request)

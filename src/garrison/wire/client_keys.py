@@ -14,7 +14,7 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
-from garrison.core.errors import Fault
+from garrison.core.errors import Diagnostic
 
 MAX_LINE_BYTES = 2047
 """Limit of stock agents and managers."""
@@ -49,7 +49,7 @@ class KeyFile:
     entries: tuple[KeyEntry, ...]
     removed: tuple[KeyEntry, ...]
     highest_id: int
-    faults: tuple[Fault, ...]
+    faults: tuple[Diagnostic, ...]
 
 
 def decode_key_line(line: str) -> KeyEntry | None:
@@ -72,7 +72,7 @@ def decode_key_file(text: str, path: str = "client.keys") -> KeyFile:
     """All entries of `text`, with an error for each invalid line."""
     entries: list[KeyEntry] = []
     removed: list[KeyEntry] = []
-    faults: list[Fault] = []
+    faults: list[Diagnostic] = []
     highest = 0
     for number, line in key_lines(text):
         if (digits := _LEADING_DIGITS.match(line)) and len(digits.group()) <= 8:
@@ -80,7 +80,7 @@ def decode_key_file(text: str, path: str = "client.keys") -> KeyFile:
         entry = decode_key_line(line)
         if entry is None:
             faults.append(
-                Fault(
+                Diagnostic(
                     path=path,
                     line=number,
                     found="invalid line",

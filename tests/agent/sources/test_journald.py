@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from garrison.agent.sources.journald import JournalFilter, decode_entry, syslog_text
-from garrison.agent.sources.journald_source import MISSING, JournalSource
-from garrison.config.model import JournalFilterConfig, LocalfileConfig
+from garrison.agent.sources.journald import JournaldFilter, decode_entry, syslog_text
+from garrison.agent.sources.journald_source import MISSING, JournaldSource
+from garrison.config.model import JournaldFilterConfig, LocalfileConfig
 from garrison.config.sections.log_pattern import BadPattern
 from tests.agent.sources.test_collector import Rig
 from tests.support.wait import until
@@ -68,15 +68,15 @@ def test_other_lines_are_no_entries(line: str) -> None:
 def test_a_filter_asks_for_a_field() -> None:
     ssh, kernel = (decode_entry(line.encode()) for line in (SSH, KERNEL))
     assert ssh is not None and kernel is not None
-    unit = JournalFilterConfig(field="_SYSTEMD_UNIT", pattern="^ssh")
-    assert JournalFilter(unit).passes(ssh) and not JournalFilter(unit).passes(kernel)
-    assert JournalFilter(replace(unit, ignore_if_missing=True)).passes(kernel)
-    assert not JournalFilter(replace(unit, pattern="^cron")).passes(ssh)
+    unit = JournaldFilterConfig(field="_SYSTEMD_UNIT", pattern="^ssh")
+    assert JournaldFilter(unit).passes(ssh) and not JournaldFilter(unit).passes(kernel)
+    assert JournaldFilter(replace(unit, ignore_if_missing=True)).passes(kernel)
+    assert not JournaldFilter(replace(unit, pattern="^cron")).passes(ssh)
     with pytest.raises(BadPattern):
-        JournalFilter(replace(unit, pattern="("))
+        JournaldFilter(replace(unit, pattern="("))
 
 
-class Journal:
+class AuditLog:
     """A replacement for `journalctl`, which prints recorded entries and saves its arguments."""
 
     def __init__(self, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -111,7 +111,7 @@ def test_the_journal_is_followed_and_goes_on_where_it_stood(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def work() -> None:
-        journal = Journal(tmp_path, monkeypatch)
+        journal = AuditLog(tmp_path, monkeypatch)
         rig = Rig(replace(JOURNAL, only_future_events=False))
         (first,) = await lines(rig, 1)
         assert first.endswith("sshd-session[912]: Failed password for root from 203.0.113.9 port 5 ssh2")
@@ -122,7 +122,7 @@ def test_the_journal_is_followed_and_goes_on_where_it_stood(
         rig.rounds()
         assert rig.collector.journal.cursor == CURSOR, "not sent"
         rig.end()
-        again = JournalSource(rig.deps, rig.collector.journal.cursor)
+        again = JournaldSource(rig.deps, rig.collector.journal.cursor)
         again.configure([JOURNAL])
         again.read(0.0, 0)
         await until(lambda: len(journal.asked) == 2)
@@ -138,7 +138,7 @@ def test_old_entries_only_tell_where_the_journal_ends(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def work() -> None:
-        journal = Journal(tmp_path, monkeypatch)
+        journal = AuditLog(tmp_path, monkeypatch)
         rig = Rig(JOURNAL)
         await until(lambda: rig.rounds() or rig.collector.journal.cursor == CURSOR)
         journal.add(changed(MESSAGE="new"))
@@ -152,8 +152,8 @@ def test_an_entry_that_fits_several_blocks_is_sent_once(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def work() -> None:
-        journal = Journal(tmp_path, monkeypatch)
-        ssh = JournalFilterConfig(field="_SYSTEMD_UNIT", pattern="^ssh")
+        journal = AuditLog(tmp_path, monkeypatch)
+        ssh = JournaldFilterConfig(field="_SYSTEMD_UNIT", pattern="^ssh")
         all_of_it = replace(JOURNAL, only_future_events=False)
         rig = Rig(replace(all_of_it, filters=(ssh,)), replace(all_of_it, restrict=("for root",)))
         journal.add(KERNEL, changed(MESSAGE="the last"))

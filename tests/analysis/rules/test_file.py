@@ -50,10 +50,10 @@ GOOD = "<description>x</description>"
     ],
 )
 def test_shapes_that_are_refused(text: str, fault: str) -> None:
-    from garrison.analysis.fault_report import FaultReport
+    from garrison.analysis.fault_report import DiagnosticReport
     from garrison.analysis.rules.file import read_rule_file
 
-    report = FaultReport("my.xml")
+    report = DiagnosticReport("my.xml")
     assert read_rule_file(text.encode(), report) == []
     assert [str(each)[: len(fault)] for each in report.faults] == [fault]
 

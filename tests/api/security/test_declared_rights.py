@@ -12,7 +12,7 @@ from garrison.api.http.errors import ApiError
 from garrison.api.http.routes import Call, Route
 from garrison.api.route_table import all_routes
 from garrison.api.security.accounts import Caller
-from garrison.api.security.declared_rights import UNKNOWN_NODE, answering_node, demand_declared
+from garrison.api.security.declared_rights import UNKNOWN_NODE, answering_node, require_declared_rights
 from garrison.api.security.model import User
 from garrison.api.security.rights import Policy, Rights
 from garrison.api.security.rights_table import ACTIONS, NONE
@@ -53,9 +53,9 @@ def test_every_route_with_a_named_thing_refuses_a_right_on_another_one(tmp_path:
                     if kinds != NONE:
                         almost.append(allow(action, *(f"{kind}:777" for kind in kinds)))
                     with pytest.raises(ApiError) as error:
-                        demand_declared(call_of(route, *almost), api, route)
+                        require_declared_rights(call_of(route, *almost), api, route)
                     assert error.value.code == 4000, route.path
-                    demand_declared(call_of(route, *others), api, route)
+                    require_declared_rights(call_of(route, *others), api, route)
                     checked += 1
             assert checked > 100
 

@@ -19,7 +19,7 @@ from garrison.api.security.model import decode_security, encode_security, first_
 from garrison.api.security.store import BUCKET, DOCUMENT
 from garrison.coordination.dispatcher import API_CALL
 from garrison.coordination.gateway import rights
-from garrison.core.errors import EngineLost, PeerError
+from garrison.core.errors import ClusterDataLost, PeerError
 from garrison.core.rpc import TABLE
 from tests.support.api.node import ApiNode, api_node, settings_of
 from tests.support.clock import FakeClock
@@ -673,7 +673,7 @@ def test_new_users_of_another_master_wait_for_a_recovery(tmp_path: Path) -> None
                     assert fresh.words and fresh.store.security() != before
                     await until(lambda: _looked(worker, is_lost=True))
                     assert worker.store.security() == before
-                    with pytest.raises(EngineLost, match="garrison cluster recover"):
+                    with pytest.raises(ClusterDataLost, match="garrison cluster recover"):
                         await worker.store.change(lambda security: (security, None))
                     await worker.store.restore()
                     await until(lambda: fresh.store.security() == before)
@@ -731,7 +731,7 @@ def test_a_stale_master_refuses_a_deleted_user_once_a_newer_node_is_back(tmp_pat
                 await until(lambda: stale.store.admitted_user("gone") is None)
                 for token, status in zip(tokens, (401, 200), strict=True):
                     await stale.call("GET", "/security/users/me", token=token, status=status)
-                with pytest.raises(EngineLost, match="newer users"):
+                with pytest.raises(ClusterDataLost, match="newer users"):
                     await stale.store.change(lambda security: (security, None))
                 await newer.store.restore()
                 await until(lambda: stale.store.security() == newer.store.security())

@@ -15,26 +15,26 @@ from garrison.cluster.audit.changes import (
     BUCKET,
     MAX_ABOUT,
     MAX_KEPT,
-    JournalEntry,
+    AuditEntry,
     decode_change,
     encode_change,
     key_of,
     of_agents,
     surplus,
 )
-from garrison.cluster.audit.commands import JournalCommands
+from garrison.cluster.audit.commands import AuditCommands
 from garrison.cluster.audit.entries import entry_of
-from garrison.cluster.audit.store import Journal
+from garrison.cluster.audit.store import AuditLog
 from garrison.cluster.rpc.groups import AddGroup
 from garrison.cluster.rpc.status import ListChanges
 from garrison.coordination.dispatcher import handler
 from garrison.core.errors import PeerError, Refused
-from garrison.core.rpc import Acknowledged, answer_type, read_question
+from garrison.core.rpc import Acknowledged, answer_type, decode_request
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.memory_fabric import Hub
 from tests.support.questions import dependencies, filled, kind_named
 
-CHANGE = JournalEntry(at=5.5, who="ann", node="m1", kind="group added", about="web")
+CHANGE = AuditEntry(at=5.5, who="ann", node="m1", kind="group added", about="web")
 
 
 @pytest.mark.parametrize(
@@ -69,7 +69,7 @@ CHANGE = JournalEntry(at=5.5, who="ann", node="m1", kind="group added", about="w
     ],
 )  # fmt: skip
 def test_what_is_noted(command: str, given_: dict[str, Any], answer: Any, expected: Any) -> None:
-    question = read_question(given_, kind_named(command))
+    question = decode_request(given_, kind_named(command))
     assert entry_of(question, filled(answer, answer_type(question))) == expected
 
 
@@ -98,7 +98,7 @@ def test_any_bytes_are_a_change_or_refused(data: bytes) -> None:
 
 def test_keys_sort_by_time_and_the_oldest_go() -> None:
     keys = [
-        key_of(JournalEntry(at=float(at), who="", node="", kind="group added", about=""), b"\0")
+        key_of(AuditEntry(at=float(at), who="", node="", kind="group added", about=""), b"\0")
         for at in (2, 10, 9)
     ]
     assert sorted(keys) == [keys[0], keys[2], keys[1]]
@@ -109,7 +109,7 @@ def test_keys_sort_by_time_and_the_oldest_go() -> None:
 def test_a_lost_answer_makes_no_second_entry_and_an_absent_engine_no_failure() -> None:
     async def scene() -> None:
         hub = Hub()
-        journal = Journal(hub.link("m1"), SeededEntropy())
+        journal = AuditLog(hub.link("m1"), SeededEntropy())
         hub.lose_answers("m1", 1)
         assert await journal.note(CHANGE) and await journal.read() == [CHANGE]
         bucket = await hub.link("m1").bucket(BUCKET)
@@ -127,7 +127,7 @@ def test_it_is_bounded() -> None:
         bucket = await hub.link("m1").bucket(BUCKET)
         for number in range(MAX_KEPT + 20):
             await bucket.put(f"{number:017d}-00", encode_change(CHANGE))
-        journal = Journal(hub.link("m1"), SeededEntropy())
+        journal = AuditLog(hub.link("m1"), SeededEntropy())
         await journal.note(CHANGE)
         assert len(await bucket.entries()) == MAX_KEPT
 
@@ -137,7 +137,7 @@ def test_it_is_bounded() -> None:
 def test_who_is_the_account_and_what_failed_is_not_noted() -> None:
     async def scene() -> None:
         deps = dependencies(Hub().link("m1"), SimpleNamespace(holder=lambda: "m1"))
-        commands = JournalCommands(deps, Journal(deps.link, SeededEntropy()), FakeClock())
+        commands = AuditCommands(deps, AuditLog(deps.link, SeededEntropy()), FakeClock())
         deps.dispatcher.add(commands, OneGroup())
         await commands.run(AddGroup("web", asked_by="root"), "ann")
         with pytest.raises(Refused):

@@ -11,7 +11,7 @@ import pytest
 
 from garrison.cluster.balance.commands import BalanceCommands, move, order_move
 from garrison.cluster.rpc.failover import MAX_MOVED, MAX_REFUSED_S
-from garrison.core.errors import FabricError, Refused
+from garrison.core.errors import CoordinationError, Refused
 from tests.support.memory_fabric import Hub
 from tests.support.questions import dependencies
 
@@ -85,7 +85,7 @@ def test_a_node_that_answers_something_else_is_told(answer: bytes) -> None:
             return answer
 
         hub.link("w1").serve("move_agents", odd)
-        with pytest.raises(FabricError, match="w1 sent an invalid answer"):
+        with pytest.raises(CoordinationError, match="w1 sent an invalid answer"):
             await order_move(hub.link("m1"), None, "w1", ["001"], 60.0)
 
     asyncio.run(play())

@@ -20,7 +20,7 @@ from garrison.cluster.balance.state import (
 )
 from garrison.config.model import BalanceConfig
 from garrison.coordination.identity.node_info import NodeInfo
-from garrison.core.errors import EngineAway
+from garrison.core.errors import ClusterUnavailable
 from garrison.registry.statuses.model import AgentStatus
 from tests.support.clock import FakeClock
 
@@ -258,7 +258,7 @@ def test_a_node_that_does_not_obey_is_no_disaster(caplog: pytest.LogCaptureFixtu
     async def scene() -> None:
         world = World({"a": 30, "b": 0})
         await world.steady()
-        world.fault = EngineAway("nobody answers")
+        world.fault = ClusterUnavailable("nobody answers")
         world.start()
         await world.live(30)
         assert "a did not move agents: nobody answers" in caplog.text

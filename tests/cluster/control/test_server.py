@@ -14,14 +14,14 @@ from hypothesis import strategies as st
 from garrison.cluster.control.server import ControlServer
 from garrison.cluster.rpc.agents import AddAgent
 from garrison.cluster.rpc.nodes import ShowRole
-from garrison.core.errors import EngineAway, FabricError, Refused, StoreError
-from garrison.core.rpc import Question, plain
+from garrison.core.errors import ClusterUnavailable, CoordinationError, Refused, StoreError
+from garrison.core.rpc import Request, plain
 
 
 def ask(line: bytes, error: Exception | None = None) -> Any:
     """The reply of a node that returns each question as its answer, or raises `error`."""
 
-    async def echo(question: Question[Any], who: str) -> Any:
+    async def echo(question: Request[Any], who: str) -> Any:
         if error is not None:
             raise error
         return question
@@ -43,8 +43,8 @@ def test_missing_members_have_defaults_and_unknown_ones_are_ignored() -> None:
     ("error", "code"),
     [
         (Refused("no", 1701), 1701),
-        (EngineAway("x"), 3023),
-        (FabricError("x"), 3018),
+        (ClusterUnavailable("x"), 3023),
+        (CoordinationError("x"), 3018),
         (StoreError("/x", "full"), 1000),
     ],
 )

@@ -12,7 +12,7 @@ from garrison.cluster.drift.file_commands import MAX_LINES, FileCommands
 from garrison.cluster.rpc.configuration import CompareFile
 from garrison.config.home import Home
 from garrison.coordination.dispatcher import Dispatcher
-from garrison.core.errors import FabricError, Refused
+from garrison.core.errors import CoordinationError, Refused
 from tests.support.memory_fabric import Hub
 from tests.support.played import played
 from tests.support.questions import dependencies
@@ -101,7 +101,7 @@ def test_a_node_that_answers_something_else(tmp_path: Path, answer: bytes) -> No
             return answer
 
         hub.link("m2").serve("own_file", own_file)
-        with pytest.raises((FabricError, Refused)):
+        with pytest.raises((CoordinationError, Refused)):
             await asked.run(CompareFile("m2", "etc/ossec.conf"))
 
     scene()

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from garrison.alerts.tally import AlertCounts
-from garrison.cluster.audit.changes import JournalEntry
+from garrison.cluster.audit.changes import AuditEntry
 from garrison.cluster.failover_commands import FailoverCommands
 from garrison.cluster.leadership_commands import LeadershipCommands
 from garrison.cluster.rpc.status import ListChanges
@@ -17,7 +17,7 @@ from garrison.cluster.status.history import History, HistoryReading
 from garrison.cluster.status.history_commands import HistoryCommands
 from garrison.coordination.dispatcher import handler
 from garrison.coordination.identity.node_info import NodeInfo
-from garrison.core.errors import EngineAway, Refused
+from garrison.core.errors import ClusterUnavailable, Refused
 from tests.support.clock import FakeClock
 from tests.support.memory_fabric import Hub
 from tests.support.played import played
@@ -62,8 +62,8 @@ async def test_all_nodes_on_one_line_and_gaps_for_silent_ones() -> None:
 
 class JournalAway:
     @handler
-    async def changes(self, asked: ListChanges) -> Sequence[JournalEntry]:
-        raise EngineAway("no majority")
+    async def changes(self, asked: ListChanges) -> Sequence[AuditEntry]:
+        raise ClusterUnavailable("no majority")
 
 
 @played

@@ -10,7 +10,7 @@ import pytest
 from garrison.cluster.status.history import joined
 from garrison.console.alerts.charts import stacked
 from garrison.console.pages.cluster import overview
-from garrison.core.errors import NodeAway
+from garrison.core.errors import NodeUnavailable
 from garrison.core.rpc import plain
 from garrison.history.search.scan import search
 from tests.console.foreign_data import fill
@@ -34,7 +34,7 @@ async def test_a_flood_hides_no_rarer_and_more_severe_rule(
         alerts += [alert(at + 400 + number, level=7, rule_id=9007) for number in range(6)]
         file_of(tmp_path / "searched", "2026-11-25").write_bytes(lines_of(alerts))
         lab.node.alerts.answer = lambda node, asked: (
-            search(tmp_path / "searched", asked) if node == "node01" else NodeAway("gone")
+            search(tmp_path / "searched", asked) if node == "node01" else NodeUnavailable("gone")
         )
         page = await lab.get("/?only=attacks")
         assert re.findall(r"rule=(\d+)", page)[:2] == ["9014", "9012"]

@@ -16,7 +16,7 @@ from msgspec.structs import asdict
 from garrison.console.texts.update_command import update_command
 from garrison.core.rpc import TABLE, convert, plain
 from garrison.vulnerabilities.decisions import FindingDecision, stamped
-from garrison.vulnerabilities.rpc import ChangeDecisions, FindingFilter, FindingQuestion
+from garrison.vulnerabilities.rpc import ChangeDecisions, FindingFilter, FindingQuery
 from tests.api.lab import answer_plainly, furnish
 from tests.support.console.pages import Lab, console
 from tests.support.played import played
@@ -49,7 +49,7 @@ async def fleet(folder: Path) -> AsyncIterator[Lab]:
             furnish(lab.node)
             answer_plainly(lab.node)
             answers = lab.node.cluster.answers
-            answers |= {TABLE[kind].name: partial(answer, kind) for kind in FindingQuestion.__subclasses__()}
+            answers |= {TABLE[kind].name: partial(answer, kind) for kind in FindingQuery.__subclasses__()}
             answers |= {"decide": decide, "decisions": lambda _: plain(kept)}
             yield lab
 

@@ -22,7 +22,7 @@ from garrison.coordination.nats.server import EngineState
 from garrison.coordination.presence import Presence
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
-from garrison.core.errors import ConfigError, FabricError
+from garrison.core.errors import ConfigError, CoordinationError
 from garrison.core.tasks import Stop, start
 from tests.support.clock import FakeClock
 from tests.support.engine import ENDS_WITHIN_S, KEY, Member, engines, identity, linked
@@ -102,7 +102,7 @@ def test_a_killed_engine_is_started_again_and_watches_go_on(tmp_path: Path) -> N
             assert pid is not None
             os.kill(pid, signal.SIGKILL)
             await until(lambda: not link.is_connected())
-            with pytest.raises(FabricError):
+            with pytest.raises(CoordinationError):
                 await bucket.put("during", b"x")
             await until(link.is_connected)
             await until(lambda: put(bucket, "after"))
@@ -143,7 +143,7 @@ def test_hostile_bytes_on_the_engine_s_port_disturb_nobody(tmp_path: Path) -> No
 async def put(bucket: Any, key: str) -> bool:
     try:
         await bucket.put(key, b"2")
-    except FabricError:
+    except CoordinationError:
         return False
     return True
 
@@ -174,14 +174,14 @@ def test_three_members_lose_one_and_nothing_that_was_acknowledged(tmp_path: Path
 async def listed(bucket: Any) -> set[str]:
     try:
         return {entry.key for entry in await bucket.entries()}
-    except FabricError:
+    except CoordinationError:
         return set()
 
 
 async def made(link: EngineLink) -> bool:
     try:
         await link.bucket("agents")
-    except FabricError:
+    except CoordinationError:
         return False
     return True
 

@@ -20,9 +20,9 @@ from garrison.history.rehearsal.hunt import HuntResult
 from garrison.history.rehearsal.orders import HuntTask, JobRequest, JobTask, QuietTask
 from garrison.history.rehearsal.rpc import (
     PIECE_BYTES,
-    JobPiece,
+    JobChunk,
     JobStatus,
-    SendRequestPiece,
+    SendRequestChunk,
     ShowJob,
     StartJob,
     pieces_of,
@@ -59,7 +59,7 @@ def on_nodes(folder: Path, work: Callable[[Hub, Dispatcher, Dispatcher], Awaitab
 async def start(node: Dispatcher, task: JobTask | None = None, group: str = "") -> str:
     pieces = pieces_of(JobRequest(task=task or QuietTask(), period=PERIOD, group=group))
     for piece in pieces:
-        await node.run(SendRequestPiece(piece))
+        await node.run(SendRequestChunk(piece))
     return (await node.run(StartJob(pieces[0].upload))).id
 
 
@@ -124,11 +124,11 @@ def test_wrong_requests_are_refused(tmp_path: Path) -> None:
         with pytest.raises(Refused, match="No agent is in the group 'db'"):
             await start(a, group="db")
         await a.run(
-            SendRequestPiece(JobPiece("0" * 16, 0, b'{"task":{"type":"rehearsal","files":{"../x":""}}}'))
+            SendRequestChunk(JobChunk("0" * 16, 0, b'{"task":{"type":"rehearsal","files":{"../x":""}}}'))
         )
         with pytest.raises(Refused, match="is not in etc/rules"):
             await a.run(StartJob("0" * 16))
         with pytest.raises(Refused, match="does not continue"):
-            await a.run(SendRequestPiece(JobPiece("0" * 16, 1 << 40, b"x")))
+            await a.run(SendRequestChunk(JobChunk("0" * 16, 1 << 40, b"x")))
 
     on_nodes(tmp_path, work)

@@ -15,7 +15,7 @@ from garrison.core.errors import Refused
 from garrison.history.search.cluster_client import ClusterSearch
 from garrison.history.search.export_client import export
 from garrison.history.search.messages import (
-    ExportPiece,
+    ExportChunk,
     ExportRecords,
     SearchRequest,
     SearchResult,
@@ -77,7 +77,7 @@ def test_each_format_has_every_readable_record_once(tmp_path: Path) -> None:
             piece = await port.ask("m1", ExportRecords(filter=wanted()))
         with pytest.raises(Refused, match="too many exports"):
             await port.ask("m1", ExportRecords(filter=wanted()))
-        assert isinstance(piece, ExportPiece)
+        assert isinstance(piece, ExportChunk)
         await port.ask("m1", again := ExportRecords(filter=wanted(), token=piece.token))
         with pytest.raises(Refused, match="has ended"):
             await port.ask("m1", again)

@@ -11,7 +11,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from garrison.history.columns import computed, parsed
-from garrison.history.database import HistoryEngine
+from garrison.history.database import HistoryDatabase
 from garrison.history.search.lines import alert_of
 from garrison.history.search.live import LiveAlert
 from garrison.history.search.match import matcher
@@ -158,11 +158,11 @@ FILTERS = st.fixed_dictionaries(
 
 
 @pytest.fixture(scope="module")
-def engine(tmp_path_factory: pytest.TempPathFactory) -> HistoryEngine:
-    return HistoryEngine(tmp_path_factory.mktemp("logs"))
+def engine(tmp_path_factory: pytest.TempPathFactory) -> HistoryDatabase:
+    return HistoryDatabase(tmp_path_factory.mktemp("logs"))
 
 
-def found_by_engine(engine: HistoryEngine, lines: list[bytes], filter: AlertFilter) -> set[str]:
+def found_by_engine(engine: HistoryDatabase, lines: list[bytes], filter: AlertFilter) -> set[str]:
     """Return the ids of the alerts that the statement finds. No shortcut of a search may exclude one of them."""
     engine.clear()
     engine.add(b"\n".join(lines))
@@ -185,7 +185,7 @@ def found_by_test(lines: list[bytes], filter: AlertFilter) -> set[str]:
 
 
 @pytest.mark.parametrize(("wish", "expected"), WISHES, ids=str)
-def test_filters(engine: HistoryEngine, wish: dict[str, Any], expected: list[int]) -> None:
+def test_filters(engine: HistoryDatabase, wish: dict[str, Any], expected: list[int]) -> None:
     lines = lines_of(FOUR).splitlines()
     ids = {alert_of(line)["id"] for place, line in enumerate(lines) if place in expected}  # type: ignore[index]
     assert found_by_test(lines, wanted(**wish)) == ids
@@ -247,7 +247,7 @@ RECORDS = [
     ids=str,
 )
 def test_search_and_stream_find_these_records(
-    engine: HistoryEngine, wish: dict[str, Any], expected: str
+    engine: HistoryDatabase, wish: dict[str, Any], expected: str
 ) -> None:
     filter = wanted(where=parse_record_query(wish["q"])) if "q" in wish else wanted(**wish)
     ids = {f"1795608000.{number}" for number in expected}
@@ -258,7 +258,7 @@ def test_search_and_stream_find_these_records(
 @settings(max_examples=100, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(alerts=st.lists(ALERTS, min_size=1, max_size=6), filter=FILTERS)
 def test_a_search_finds_what_the_stream_lets_through(
-    engine: HistoryEngine, alerts: list[dict[str, Any]], filter: AlertFilter
+    engine: HistoryDatabase, alerts: list[dict[str, Any]], filter: AlertFilter
 ) -> None:
     for number, alert in enumerate(alerts):
         alert["id"] = f"1795608000.{number}"

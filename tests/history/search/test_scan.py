@@ -99,6 +99,6 @@ def test_the_memory_limit_keeps_the_newest_records(logs: Path, monkeypatch: pyte
         [search_statement(wanted(), 9), Statement("SELECT 1, list(range) FROM range(20000000)")]
     )
     monkeypatch.setattr(gather, "search_statement", lambda *_: next(statements))
-    monkeypatch.setattr("garrison.history.database.HistoryEngine.__init__.__defaults__", ("100MB",))
+    monkeypatch.setattr("garrison.history.database.HistoryDatabase.__init__.__defaults__", ("100MB",))
     reply = found(logs)
     assert (reply.matched, reply.reached, reply.lacks_memory) == (3, NOON + 2, True)

@@ -9,9 +9,9 @@ from pathlib import Path
 import duckdb
 import pytest
 
-from garrison.core.errors import FabricError, Refused
+from garrison.core.errors import CoordinationError, Refused
 from garrison.core.tasks import Stop, start
-from garrison.history.database import HistoryEngine
+from garrison.history.database import HistoryDatabase
 from garrison.history.search import service
 from garrison.history.search.messages import FindAlerts, FoundAlerts, decode_reply, encode_request
 from tests.history.search.written import NOON, alert, file_of, find, lines_of, wanted
@@ -46,7 +46,7 @@ def searching() -> list[str]:
     ],
 )
 def test_the_engine_is_locked(tmp_path: Path, words: str) -> None:
-    engine = HistoryEngine(tmp_path).duck
+    engine = HistoryDatabase(tmp_path).duck
     with pytest.raises((duckdb.PermissionException, duckdb.InvalidInputException)):
         engine.execute(words.format(here=tmp_path))
     assert not list(tmp_path.iterdir())
@@ -77,14 +77,14 @@ def test_a_busy_node_asks_to_try_again(tmp_path: Path, monkeypatch: pytest.Monke
 
 def test_a_search_that_hangs_is_stopped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(service, "START_TIMEOUT_S", 0.001)
-    with pytest.raises(FabricError, match="too long"):
+    with pytest.raises(CoordinationError, match="too long"):
         find(tmp_path, within_s=0.001)
     assert not searching()
 
 
 def test_a_search_that_dies_is_an_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(service, "MODULE", "garrison.history.search.nothing_of_that_name")
-    with pytest.raises(FabricError, match="exits immediately"):
+    with pytest.raises(CoordinationError, match="exits immediately"):
         find(tmp_path)
 
 

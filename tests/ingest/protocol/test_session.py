@@ -321,7 +321,7 @@ def test_a_long_read_is_worked_off_in_steps_and_in_order() -> None:
         if effects[-1] != MoreWaiting():
             break
         assert session.has_backlog
-        effects, steps = session.go_on(0, 0), steps + 1
+        effects, steps = session.process_backlog(0, 0), steps + 1
     assert seen == lines and steps == 3 and not session.has_backlog and session.held_bytes == 0
 
 
@@ -341,7 +341,7 @@ def test_padding_counts_as_work() -> None:
     plain = zlib.compress(agent_message.encode_block(b"1:a:x", Counters(0, 2), 1)).rjust(63_999, b"!")
     frame = encode_frame(b"!001!#AES:" + agent_message.derive(WEB.entry).encrypt_aes(plain + b"\x01"))
     assert session.receive(frame * 6, 0, 0)[-1] == MoreWaiting()
-    session.go_on(0, 0)
+    session.process_backlog(0, 0)
     assert (session.step_messages, session.step_bytes) == (1, 64_005)
 
 
@@ -351,7 +351,7 @@ def test_what_came_before_a_lying_header_still_counts() -> None:
     first = session.receive(b"".join(lines) + b"\xff" * 4, 0, 0)
     assert first[-1] == MoreWaiting() and not session.closed
     assert session.receive(wire(b"1:a:behind"), 0, 0) == []
-    last = session.go_on(0, 0)
+    last = session.process_backlog(0, 0)
     assert isinstance(last[0], Deliver) and len(last[0].events) == 1
     assert texts(last) == ["Too big message size from socket [0]."] and last[-1] == Close()
 

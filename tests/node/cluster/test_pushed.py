@@ -29,7 +29,7 @@ from garrison.cluster.settings.versions import (
 from garrison.config.home import Home
 from garrison.config.reader import load_manager
 from garrison.core.clock import SystemClock
-from garrison.core.errors import EngineAway, Refused
+from garrison.core.errors import ClusterUnavailable, Refused
 from garrison.core.rpc import decode, encode
 from garrison.core.tasks import Stop, TaskSet, start
 from tests.support.memory_fabric import Hub
@@ -369,7 +369,7 @@ def test_entries_of_another_shape_are_passed_over(tmp_path: Path) -> None:
 def test_without_the_engine_nothing_is_pushed(tmp_path: Path) -> None:
     async def story(world: World) -> None:
         world.hub.cut_all()
-        with pytest.raises(EngineAway):
+        with pytest.raises(ClusterUnavailable):
             await world["n1"].push(SEVEN)
         assert world.levels() == [3, 3, 3]
 

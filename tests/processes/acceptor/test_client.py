@@ -193,10 +193,10 @@ def test_an_agent_has_one_live_connection_over_all_acceptors(tmp_path: Path) -> 
         assert refused == 12 and hub.at("001") == 0 and hub.acceptor_pool.connected() == 1
         first.send(b"1:a:still here")
         await until(lambda: hub.texts() == [b"still here"])
-        assert not await hub.acceptor_pool.let_go("001"), "its connection is fresh"
+        assert not await hub.acceptor_pool.release_agent("001"), "its connection is fresh"
         first.close()
         await until(lambda: hub.acceptor_pool.connected() == 0)
-        assert await hub.acceptor_pool.let_go("001")
+        assert await hub.acceptor_pool.release_agent("001")
         await hub.connect(WEB, lambda number: number == 1)
         assert hub.acceptor_pool.connected_ids() == ["001"]
 

@@ -40,15 +40,15 @@ from garrison.config.model import RulesetConfig
 from garrison.coordination.dispatcher import Gathered, gather_answers
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, Fault, NodeAway, PeerError, Refused
-from garrison.core.rpc import TABLE, A, Question, answer_type, plain
+from garrison.core.errors import CoordinationError, Diagnostic, NodeUnavailable, PeerError, Refused
+from garrison.core.rpc import TABLE, A, Request, answer_type, plain
 from garrison.core.tasks import Stop, TaskSet
 from garrison.history.search.alert_stream import AlertStream
 from garrison.history.search.messages import (
     CountedAlerts,
     CountedValues,
     CountValues,
-    ExportPiece,
+    ExportChunk,
     ExportRecords,
     FindAlerts,
     FoundAlerts,
@@ -138,7 +138,7 @@ class PlayedCluster:
     wanted: dict[str, tuple[str, ...]] = field(default_factory=dict)
     """The precondition of each changed file."""
     notes: list[tuple[str, str, str]] = field(default_factory=list)
-    faults: list[Fault] = field(default_factory=list)
+    faults: list[Diagnostic] = field(default_factory=list)
     held: dict[str, list[bytes]] = field(default_factory=dict)
     """The versions of each file, the newest first."""
     replies: list[dict[str, Any]] = field(default_factory=list)
@@ -153,24 +153,24 @@ class PlayedCluster:
     def absent(self) -> Sequence[NodeInfo]:
         return self.down
 
-    async def ask(self, node: str, question: Question[A]) -> A:
-        """Return the answer of `node`, which may be this one. Errors: `Refused`, `NodeAway`, `FabricError`."""
+    async def ask(self, node: str, question: Request[A]) -> A:
+        """Return the answer of `node`, which may be this one. Errors: `Refused`, `NodeUnavailable`, `CoordinationError`."""
         self.asked.append((node, TABLE[type(question)].name, arguments_of(question)))
         return self._answer(question, node=node)
 
-    async def ask_all(self, nodes: Sequence[str], question: Question[A]) -> Gathered[A]:
+    async def call_all(self, nodes: Sequence[str], question: Request[A]) -> Gathered[A]:
         """Ask several nodes at once."""
         return await gather_answers({node: self.ask(node, question) for node in nodes})
 
-    async def do(self, question: Question[A], who: str, *, is_noted: bool = True) -> A:
+    async def do(self, question: Request[A], who: str, *, is_noted: bool = True) -> A:
         """Run a command of the tools for `who`. A change is recorded in the journal unless `is_noted` is False."""
         self.done.append((TABLE[type(question)].name, arguments_of(question), who))
         return self._answer(question)
 
-    def _answer(self, question: Question[Any], **more: str) -> Any:
+    def _answer(self, question: Request[Any], **more: str) -> Any:
         name, given = TABLE[type(question)].name, more | plain(question)
         if name not in self.answers:
-            raise NodeAway(f"nobody plays {name}")
+            raise NodeUnavailable(f"nobody plays {name}")
         answer = self.answers[name]
         if callable(answer):
             answer = answer(given)
@@ -179,17 +179,17 @@ class PlayedCluster:
         try:
             return filled(answer, answer_type(question))
         except PeerError as error:
-            raise FabricError(f"the node sent an invalid answer: {error}") from error
+            raise CoordinationError(f"the node sent an invalid answer: {error}") from error
 
     async def note(self, kind: str, about: str, who: str) -> None:
         self.notes.append((kind, about, who))
 
-    async def faults_with(self, path: str, content: bytes) -> Sequence[Fault]:
+    async def faults_with(self, path: str, content: bytes) -> Sequence[Diagnostic]:
         return [each for each in self.faults if each.path == path]
 
     async def try_with(
         self, path: str, content: bytes, logs: Sequence[Mapping[str, Any]]
-    ) -> tuple[Sequence[Fault], Sequence[Mapping[str, Any]]]:
+    ) -> tuple[Sequence[Diagnostic], Sequence[Mapping[str, Any]]]:
         self.tried.append((path, content, logs))
         return await self.faults_with(path, content), self.replies
 
@@ -227,7 +227,7 @@ def no_alerts(asked: SearchRequest) -> SearchResult:
     if isinstance(asked, CountValues):
         return CountedValues()
     if isinstance(asked, ExportRecords):
-        return ExportPiece(is_last=True)
+        return ExportChunk(is_last=True)
     none = (0,) * asked.buckets
     return CountedAlerts(**told, low=none, medium=none, high=none, rules=(), agents=())
 

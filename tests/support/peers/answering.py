@@ -11,7 +11,7 @@ from typing import Any
 
 from garrison.cluster.control.client import SOCKET
 from garrison.cluster.control.server import ControlServer
-from garrison.core.rpc import TABLE, Question, answer_type, plain
+from garrison.core.rpc import TABLE, Request, answer_type, plain
 from garrison.core.tasks import Stop
 from tests.support.questions import filled, kind_named
 from tests.support.wait import until
@@ -25,7 +25,7 @@ def answering(home: Path, answers: Mapping[str, Any]) -> Iterator[list[tuple[str
     loop = asyncio.new_event_loop()
     stops: list[Stop] = []
 
-    async def answer(question: Question[Any], who: str) -> Any:
+    async def answer(question: Request[Any], who: str) -> Any:
         name, arguments = TABLE[type(question)].name, plain(question)
         arguments.pop("asked_by", None)
         asked.append((name, arguments))

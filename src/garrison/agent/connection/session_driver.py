@@ -197,7 +197,7 @@ class AgentSessionDriver:
             else:
                 return
 
-    async def say_goodbye(self) -> None:
+    async def close_gracefully(self) -> None:
         """End the session and close the connection once the manager took the last messages."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(GOODBYE_S):

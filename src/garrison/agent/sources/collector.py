@@ -22,8 +22,8 @@ from garrison.agent.requests import CollectorStatistics, FileCount
 from garrison.agent.sources.command_source import CommandSource
 from garrison.agent.sources.followed_file import FollowedFile, Owners, read_head
 from garrison.agent.sources.formats import COMMANDS, make_format
-from garrison.agent.sources.journald import JournalFilter
-from garrison.agent.sources.journald_source import JournalSource
+from garrison.agent.sources.journald import JournaldFilter
+from garrison.agent.sources.journald_source import JournaldSource
 from garrison.agent.sources.shared import LOGCOLLECTOR, LineFilter, LossReporter, SourceDependencies, pipeline
 from garrison.agent.sources.tail import (
     HEAD_BYTES,
@@ -82,7 +82,7 @@ class Collector:
         self._former_patterns = patterns
         self._follows: dict[str, FollowedFile] = {}
         self._commands: list[CommandSource] = []
-        self.journal = JournalSource(deps, cursor)
+        self.journal = JournaldSource(deps, cursor)
         self._saved: dict[str, list[Position]] = {}
         for one in saved:
             self._saved.setdefault(one.path, []).append(one)
@@ -179,7 +179,7 @@ class Collector:
         try:
             LineFilter(config, self._deps.log)
             for each in config.filters:
-                JournalFilter(each)
+                JournaldFilter(each)
             has_format = config.log_format in (*COMMANDS, JOURNALD) or make_format(config) is not None
         except ValueError as error:
             self._log(

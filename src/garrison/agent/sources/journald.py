@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, tzinfo
 
 from garrison.agent.sources.tail import MAX_LINE_BYTES
-from garrison.config.model import JournalFilterConfig
+from garrison.config.model import JournaldFilterConfig
 from garrison.config.sections.log_pattern import LogPattern
 
 _CURSOR = re.compile(r"[A-Za-z0-9=;]{1,500}")
@@ -79,10 +79,10 @@ def syslog_text(entry: Entry, hostname: str, zone: tzinfo | None = None) -> byte
     return text.replace(b"\0", b" ")[:MAX_LINE_BYTES]
 
 
-class JournalFilter:
+class JournaldFilter:
     """One `<filter>`: an expression that a field of the entry must match. Raises `BadPattern`."""
 
-    def __init__(self, config: JournalFilterConfig) -> None:
+    def __init__(self, config: JournaldFilterConfig) -> None:
         self._config = config
         self._pattern = LogPattern(config.pattern)
 

@@ -18,7 +18,7 @@ from datetime import datetime
 from garrison.agent.commands import AgentLogLine
 from garrison.agent.connection.outgoing import QueuedEvent
 from garrison.agent.sources.formats import OutFormatValues, apply_out_format
-from garrison.agent.sources.journald import Entry, JournalFilter, decode_entry, syslog_text
+from garrison.agent.sources.journald import Entry, JournaldFilter, decode_entry, syslog_text
 from garrison.agent.sources.shared import LOGCOLLECTOR, LineFilter, LossReporter, SourceDependencies
 from garrison.config.model import LocalfileConfig
 from garrison.config.sections.default_logs import JOURNALD
@@ -39,7 +39,7 @@ MISSING = (
 )
 
 
-class JournalSource:
+class JournaldSource:
     """Reads the journal from `cursor` on; an empty cursor means from now on."""
 
     def __init__(self, deps: SourceDependencies, cursor: str = "") -> None:
@@ -207,7 +207,7 @@ class _Block:
 
     def __init__(self, config: LocalfileConfig, deps: SourceDependencies) -> None:
         self.config = config
-        self._fields = [JournalFilter(each) for each in config.filters]
+        self._fields = [JournaldFilter(each) for each in config.filters]
         self._text = LineFilter(config, deps.log)
 
     def passes(self, entry: Entry, text: bytes) -> bool:

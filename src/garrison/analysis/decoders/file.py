@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 
 from garrison.analysis.decoders.plugins import PLUGINS
 from garrison.analysis.event import DecoderInfo
-from garrison.analysis.fault_report import CATEGORIES, LANGUAGES, FaultReport, language_of, shown
+from garrison.analysis.fault_report import CATEGORIES, LANGUAGES, DiagnosticReport, language_of, shown
 from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, PCRE2, Pattern, compile_pattern
 from garrison.analysis.program import (
     AFTER_PARENT,
@@ -87,7 +87,7 @@ class DecoderText:
     node: DecoderNode | None = None
 
 
-def read_decoder_file(text: bytes, report: FaultReport) -> list[DecoderText]:
+def read_decoder_file(text: bytes, report: DiagnosticReport) -> list[DecoderText]:
     """Return the decoders of a file in order, without faulty ones."""
     try:
         elements = read_elements(text, report.path)
@@ -109,7 +109,7 @@ def read_decoder_file(text: bytes, report: FaultReport) -> list[DecoderText]:
 
 
 class _DecoderReader:
-    def __init__(self, element: RuleElementNode, report: FaultReport) -> None:
+    def __init__(self, element: RuleElementNode, report: DiagnosticReport) -> None:
         self._element = element
         self._report = report
         self._texts: dict[str, _Text] = {}

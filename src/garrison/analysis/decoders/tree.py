@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from garrison.analysis.decoders.file import DecoderText
-from garrison.analysis.fault_report import FaultReport, shown
+from garrison.analysis.fault_report import DiagnosticReport, shown
 from garrison.analysis.program import AFTER_REGEX, DecoderForest, DecoderNode
 from garrison.analysis.starter import is_starter
 
@@ -35,7 +35,7 @@ class ForestBuilder:
         self._site_roots: dict[bytes, list[DecoderNode]] = {}
         self._starter_roots: dict[bytes, list[DecoderNode]] = {}
 
-    def add(self, decoder: DecoderText, report: FaultReport, missing: Collection[bytes] = ()) -> None:
+    def add(self, decoder: DecoderText, report: DiagnosticReport, missing: Collection[bytes] = ()) -> None:
         """Add `decoder` to the forest, or add a fault to `report`.
 
         A parent in `missing` causes no fault, because the fault of its file is already reported.
@@ -66,7 +66,7 @@ class ForestBuilder:
             self._adopt(parent, node, decoder, report)
 
     def _adopt(
-        self, parent: DecoderNode, node: DecoderNode, decoder: DecoderText, report: FaultReport
+        self, parent: DecoderNode, node: DecoderNode, decoder: DecoderText, report: DiagnosticReport
     ) -> None:
         earlier = [child for child in parent.children if child.written_name == node.written_name]
         if node.regex_offset == AFTER_REGEX and not any(e.prematch or e.regex for e in earlier):

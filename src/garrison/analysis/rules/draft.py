@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 
-from garrison.analysis.fault_report import FaultReport, shown
+from garrison.analysis.fault_report import DiagnosticReport, shown
 from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, Pattern, compile_pattern
 from garrison.analysis.program import RuleCondition
 from garrison.analysis.rules import conditions
@@ -52,7 +52,7 @@ class RuleDraft:
     """A rule while its elements are read. In `single` the last of equal conditions counts."""
 
     rule: RuleText
-    report: FaultReport
+    report: DiagnosticReport
     pieces: dict[str, RepeatedOption] = field(default_factory=dict)
     networks: dict[str, Networks] = field(default_factory=dict)
     single: dict[str, RuleCondition] = field(default_factory=dict)
@@ -71,7 +71,7 @@ class RuleDraft:
 
 
 def compile_or_report(
-    source: bytes, language: str, spot: Spot, what: str, report: FaultReport
+    source: bytes, language: str, spot: Spot, what: str, report: DiagnosticReport
 ) -> Pattern | None:
     """Return the pattern; None after an error."""
     try:

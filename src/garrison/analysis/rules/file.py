@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 
-from garrison.analysis.fault_report import FaultReport, shown
+from garrison.analysis.fault_report import DiagnosticReport, shown
 from garrison.analysis.program import RuleCondition
 from garrison.analysis.rules import conditions
 from garrison.analysis.rules.draft import RuleDraft, finish
@@ -33,7 +33,7 @@ _ANY_RULE = re.compile(rb"""<rule\b[^>]*?\bid=["']([0-9]{1,6})["']""", re.IGNORE
 """Finds the rules of an unreadable file, so that rules below them cause no second warning."""
 
 
-def read_rule_file(text: bytes, report: FaultReport) -> list[RuleText]:
+def read_rule_file(text: bytes, report: DiagnosticReport) -> list[RuleText]:
     """Return the rules of a file in order; faults go to `report`. An empty file is valid."""
     try:
         roots = read_elements(text, report.path)
@@ -53,7 +53,7 @@ def read_rule_file(text: bytes, report: FaultReport) -> list[RuleText]:
     return rules
 
 
-def _read_group(root: RuleElementNode, report: FaultReport) -> list[RuleText]:
+def _read_group(root: RuleElementNode, report: DiagnosticReport) -> list[RuleText]:
     if len(root.attributes) != 1 or root.attributes[0][0].lower() != "name":
         expected = 'expected <group name="a,b,"> without other attributes'
         report.error(root.spot, "<group> without a name, or with other attributes", expected)
@@ -71,7 +71,7 @@ def _read_group(root: RuleElementNode, report: FaultReport) -> list[RuleText]:
     return rules
 
 
-def _read_rule(element: RuleElementNode, groups: bytes, report: FaultReport) -> RuleText | None:
+def _read_rule(element: RuleElementNode, groups: bytes, report: DiagnosticReport) -> RuleText | None:
     """Return the rule; None if it has an error."""
     before = len(report.faults)
     rule = RuleText(id=0, level=0, path=report.path, spot=element.spot, groups=groups)
@@ -91,7 +91,7 @@ def _read_rule(element: RuleElementNode, groups: bytes, report: FaultReport) -> 
     return rule if is_good else None
 
 
-def _read_attributes(element: RuleElementNode, rule: RuleText, report: FaultReport) -> None:
+def _read_attributes(element: RuleElementNode, rule: RuleText, report: DiagnosticReport) -> None:
     given = {name.lower(): value for name, value in element.attributes}
     identity = given.get("id")
     if identity is not None and _NUMBER.fullmatch(identity) and len(identity) <= MAX_ID_DIGITS:
@@ -123,7 +123,7 @@ def _read_attributes(element: RuleElementNode, rule: RuleText, report: FaultRepo
 
 
 def _read_number(
-    name: str, value: bytes, element: RuleElementNode, rule: RuleText, report: FaultReport
+    name: str, value: bytes, element: RuleElementNode, rule: RuleText, report: DiagnosticReport
 ) -> None:
     minimum, maximum = {"level": (0, MAX_LEVEL), "frequency": (MIN_FREQUENCY, MAX_FREQUENCY)}.get(
         name, (0, None)

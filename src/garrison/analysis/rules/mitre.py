@@ -12,7 +12,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from garrison.analysis.event import MitreMark
-from garrison.analysis.fault_report import FaultReport, shown
+from garrison.analysis.fault_report import DiagnosticReport, shown
 from garrison.analysis.syntax import RuleElementNode
 
 _PAIR = "<tacticID>TA0006</tacticID> <techniqueID>T1110</techniqueID>"
@@ -27,7 +27,7 @@ class MitreBlocks:
     _pairs: list[tuple[bytes, bytes]] = field(default_factory=list)
     _has_warned: bool = False
 
-    def add(self, block: RuleElementNode, report: FaultReport) -> None:
+    def add(self, block: RuleElementNode, report: DiagnosticReport) -> None:
         """Add one block."""
         texts: dict[str, list[bytes]] = {"id": [], "tacticid": [], "techniqueid": []}
         wrong = "" if block.children else "<mitre> is empty"

@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable
 from difflib import get_close_matches
 
-from garrison.analysis.fault_report import CATEGORIES, LANGUAGES, FaultReport, language_of, shown
+from garrison.analysis.fault_report import CATEGORIES, LANGUAGES, DiagnosticReport, language_of, shown
 from garrison.analysis.patterns.languages import OSMATCH, OSREGEX, STRING, MatchPattern
 from garrison.analysis.program import RuleCondition, Test
 from garrison.analysis.rules import cdb, conditions
@@ -95,14 +95,14 @@ def _piece(name: str, child: RuleElementNode, draft: RuleDraft) -> None:
         pieces.negated = _negation(child, report)
 
 
-def _check_info(child: RuleElementNode, report: FaultReport) -> None:
+def _check_info(child: RuleElementNode, report: DiagnosticReport) -> None:
     for name, value in child.attributes:
         if name.lower() != "type" or value not in INFO_TYPES:
             known = b", ".join(INFO_TYPES).decode()
             report.warn(child.spot, f'{shown(name)}="{shown(value)}" of <info>', f"use type, one of {known}")
 
 
-def _negation(child: RuleElementNode, report: FaultReport) -> bool:
+def _negation(child: RuleElementNode, report: DiagnosticReport) -> bool:
     value = child.attribute("negate")
     if value is not None and value.lower() not in (b"yes", b"no"):
         report.warn(child.spot, f'negate="{shown(value)}"', "use yes or no; no is assumed")

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from garrison.analysis.event import Event, RuleInfo
-from garrison.analysis.fault_report import FaultReport
+from garrison.analysis.fault_report import DiagnosticReport
 from garrison.analysis.program import Correlation, Rule, Search, Test
 from garrison.analysis.rules import cdb
 from garrison.analysis.rules.description import compile_description
@@ -97,7 +97,7 @@ class RuleBuilder:
             ),
         )
 
-    def lookups(self, text: RuleText, report: FaultReport) -> tuple[Test, ...] | None:
+    def lookups(self, text: RuleText, report: DiagnosticReport) -> tuple[Test, ...] | None:
         """Return the tests of the lists; None, with a warning, if a list is not configured."""
         tests: list[Test] = []
         for condition in text.lists:

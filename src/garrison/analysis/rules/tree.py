@@ -12,7 +12,7 @@ from itertools import islice
 from operator import itemgetter
 
 from garrison.analysis.event import STATIC_FIELDS
-from garrison.analysis.fault_report import FaultReport, shown
+from garrison.analysis.fault_report import DiagnosticReport, shown
 from garrison.analysis.patterns import osmatch
 from garrison.analysis.program import Rule, RuleNode, Search, Test
 from garrison.analysis.rules.rule_builder import RuleBuilder, weight
@@ -82,7 +82,7 @@ class TreeBuilder:
         """The names of the event lists that composite rules read; complete after `link`."""
         return self._windows
 
-    def add(self, text: RuleText, report: FaultReport) -> bool:
+    def add(self, text: RuleText, report: DiagnosticReport) -> bool:
         """Add a rule to the tree. Return False if it is left out; `report` or that of its parent then has the reason."""
         if text.is_skipped:
             return False
@@ -91,7 +91,7 @@ class TreeBuilder:
         report.about = ""
         return is_added
 
-    def _add(self, text: RuleText, report: FaultReport) -> bool:
+    def _add(self, text: RuleText, report: DiagnosticReport) -> bool:
         known = self._texts.get(text.id)
         if known is not None and not text.overwrites:
             first = f"it is defined at {known.path}:{known.spot.line}, which stays"
@@ -112,7 +112,7 @@ class TreeBuilder:
             )
         return self._place_new(text, lookups, report)
 
-    def _has_decoders(self, text: RuleText, report: FaultReport) -> bool:
+    def _has_decoders(self, text: RuleText, report: DiagnosticReport) -> bool:
         missing = [(name, spot) for name, spot in text.decoders if name not in self._decoder_names]
         for name, spot in missing:
             report.error(
@@ -123,7 +123,7 @@ class TreeBuilder:
 
     # -- placing ----------------------------------------------------------------------------------------------------
 
-    def _place_new(self, text: RuleText, lookups: tuple[Test, ...], report: FaultReport) -> bool:
+    def _place_new(self, text: RuleText, lookups: tuple[Test, ...], report: DiagnosticReport) -> bool:
         number = len(self.rules)
         self._weights[number] = weight(text)
         rule = self._builder.rule(text, number, lookups, None, shows_frequency=text.is_composite)
@@ -144,7 +144,7 @@ class TreeBuilder:
         rule.search = self._search(text, rule)
         return True
 
-    def _parents(self, text: RuleText, rule: Rule, report: FaultReport) -> list[RuleNode]:
+    def _parents(self, text: RuleText, rule: Rule, report: DiagnosticReport) -> list[RuleNode]:
         """Return the parent nodes; none after a warning. The order of the checks decides between several options."""
         sids, group = text.if_sid, text.if_group
         if sids is None and group is None and text.matched_group is not None:
@@ -187,7 +187,9 @@ class TreeBuilder:
             found += self._of_groups[groups].items()
         return [node for _, node in sorted(found, key=itemgetter(0))]
 
-    def _parents_by_id(self, text: RuleText, sids: tuple[int, ...], report: FaultReport) -> list[RuleNode]:
+    def _parents_by_id(
+        self, text: RuleText, sids: tuple[int, ...], report: DiagnosticReport
+    ) -> list[RuleNode]:
         parents = [node for sid in sids for node in self._nodes_of(sid)]
         missing = [sid for sid in sids if sid not in self._by_id and sid not in self._broken]
         if missing:
@@ -268,7 +270,7 @@ class TreeBuilder:
 
     # -- overwriting --------------------------------------------------------------------------------------------------
 
-    def _overwrite(self, text: RuleText, lookups: tuple[Test, ...], report: FaultReport) -> None:
+    def _overwrite(self, text: RuleText, lookups: tuple[Test, ...], report: DiagnosticReport) -> None:
         nodes = self._by_id[text.id]
         old, first = nodes[0].rule, self._texts[text.id]
         self._weights[old.number] = weight(text)

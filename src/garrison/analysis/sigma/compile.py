@@ -12,7 +12,7 @@ from garrison.analysis.sigma.model import ConvertedRule, CorrelationLogic, Formu
 from garrison.analysis.sigma.program import SigmaProgram, SourceRules
 from garrison.analysis.sigma.sources import DECODER_SOURCE, is_known_source, readers_of
 from garrison.analysis.source import SourceFile, Thresholds
-from garrison.core.errors import Fault
+from garrison.core.errors import Diagnostic
 
 
 def compile_sigma(files: tuple[SourceFile, ...], thresholds: Thresholds, *, filters: bool) -> SigmaProgram:
@@ -27,7 +27,7 @@ def compile_sigma(files: tuple[SourceFile, ...], thresholds: Thresholds, *, filt
     return builder.program(filters)
 
 
-def shared_ids(program: SigmaProgram, tree_ids: set[int]) -> list[Fault]:
+def shared_ids(program: SigmaProgram, tree_ids: set[int]) -> list[Diagnostic]:
     """Return a warning for each Sigma rule whose number another rule has too."""
     taken, faults = set(tree_ids), []
     for info in program.rules.values():
@@ -37,7 +37,7 @@ def shared_ids(program: SigmaProgram, tree_ids: set[int]) -> list[Fault]:
     return faults
 
 
-def missing_decoders(program: SigmaProgram, names: Container[bytes]) -> list[Fault]:
+def missing_decoders(program: SigmaProgram, names: Container[bytes]) -> list[Diagnostic]:
     """Return a warning for each name of `--decoder` that no decoder has, at its first rule."""
     return [
         _fault(program.rules[found.rules[0][0]], f"it cannot match, the decoder {name[:60]!r} is unknown")
@@ -63,7 +63,7 @@ def in_counting_order(
 
 class _SigmaBuilder:
     def __init__(self) -> None:
-        self.faults: list[Fault] = []
+        self.faults: list[Diagnostic] = []
         self._rules: dict[str, RuleInfo] = {}
         self._tests: dict[str, RecordTest] = {}
         self._formulas: dict[str, dict[str, Formula]] = {}
@@ -112,12 +112,12 @@ class _SigmaBuilder:
         )
 
 
-def _fault(info: RuleInfo, text: str, *, is_warning: bool = True) -> Fault:
+def _fault(info: RuleInfo, text: str, *, is_warning: bool = True) -> Diagnostic:
     found = f"Sigma rule {info.id}: {text}"
-    return Fault(path=info.path, line=info.line, found=found, expected="", is_warning=is_warning)
+    return Diagnostic(path=info.path, line=info.line, found=found, expected="", is_warning=is_warning)
 
 
-def _left_out(info: RuleInfo, reason: str) -> Fault:
+def _left_out(info: RuleInfo, reason: str) -> Diagnostic:
     return replace(_fault(info, f"left out, {reason}"), drops_rule=True)
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Container
 
-from garrison.analysis.fault_report import FaultReport
+from garrison.analysis.fault_report import DiagnosticReport
 from garrison.analysis.program import Test
 from garrison.analysis.rules.text import RuleText
 from garrison.analysis.sigma.program import SigmaProgram
@@ -24,7 +24,7 @@ class SigmaExceptions:
         self.left_out = 0
         self.by_uuid: dict[str, list[tuple[Test, ...]]] = {}
 
-    def takes(self, rule: RuleText, report: FaultReport) -> bool:
+    def takes(self, rule: RuleText, report: DiagnosticReport) -> bool:
         """Return True if the rule has Sigma rules and no XML rule as parents. Warns if it is no exception."""
         parents = rule.if_sid or ()
         uuids = [self._uuids[parent] for parent in parents if parent in self._uuids]

@@ -15,7 +15,7 @@ from typing import Annotated, Literal
 import msgspec
 
 from garrison.analysis.source import SourceFile
-from garrison.core.errors import Fault
+from garrison.core.errors import Diagnostic
 from garrison.core.log import printable
 
 SET_SUFFIX = ".sigma.jsonl"
@@ -149,7 +149,7 @@ def encode_set(rules: Iterable[ConvertedRule]) -> bytes:
     return b"".join(msgspec.json.encode(rule) + b"\n" for rule in sorted(rules, key=lambda rule: rule.id))
 
 
-def decode_set(file: SourceFile, faults: list[Fault]) -> dict[int, ConvertedRule]:
+def decode_set(file: SourceFile, faults: list[Diagnostic]) -> dict[int, ConvertedRule]:
     """Return the rules of a set by their line numbers. Each wrong line adds an error to `faults`."""
     rules = {}
     for line, text in enumerate(file.text.split(b"\n"), start=1):
@@ -159,5 +159,5 @@ def decode_set(file: SourceFile, faults: list[Fault]) -> dict[int, ConvertedRule
             rules[line] = msgspec.json.decode(text, type=ConvertedRule)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             found, expected = printable(str(error), 200), "a rule that `garrison sigma` wrote"
-            faults.append(Fault(path=file.path, line=line, found=found, expected=expected))
+            faults.append(Diagnostic(path=file.path, line=line, found=found, expected=expected))
     return rules

@@ -10,7 +10,7 @@ from garrison.analysis.sigma.conditions import RecordTest
 from garrison.analysis.sigma.index import DemandIndex
 from garrison.analysis.sigma.model import CorrelationLogic
 from garrison.analysis.sigma.record import RecordReader
-from garrison.core.errors import Fault
+from garrison.core.errors import Diagnostic
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,4 +35,4 @@ class SigmaProgram:
     silent: frozenset[str] = frozenset()
     exceptions: Mapping[str, Sequence[Sequence[Callable[[Event], bool]]]] = field(default_factory=dict)
     readers: Sequence[RecordReader] = ()
-    faults: tuple[Fault, ...] = ()
+    faults: tuple[Diagnostic, ...] = ()

@@ -54,15 +54,15 @@ async def insert(call: Call, api: Api) -> Answer:
     return await _add(call, api, AddAgent(body["name"], body.get("ip", "any"), body.get("id"), key, force))
 
 
-async def _add(call: Call, api: Api, question: AddAgent) -> Answer:
-    name, ip = question.name, question.ip
-    call.rights.demand("agent:create")
+async def _add(call: Call, api: Api, request: AddAgent) -> Answer:
+    name, ip = request.name, request.ip
+    call.rights.require("agent:create")
     if len(name) > MAX_NAME:
         raise failure(1738, f"the name has {len(name)} characters; {MAX_NAME} are allowed")
     if ip != "any" and not _is_address(ip):
         raise failure(1706, f"'{ip[:60]}' is neither an address nor a network nor any")
     try:
-        made = await api.cluster.do(question, call.who)
+        made = await api.cluster.do(request, call.who)
     except Refused as error:
         code = REGISTRY_CODES.get(error.code, error.code)
         if error.code == 9005:
@@ -122,9 +122,9 @@ def _conditions(call: Call) -> Callable[[AgentRow], bool] | None:
 # -- groups -----------------------------------------------------------------------------------------------------
 
 
-def demand_group(call: Call, api: Api, group: str, action: str = "group:modify_assignments") -> None:
+def require_group_access(call: Call, api: Api, group: str, action: str = "group:modify_assignments") -> None:
     """Error 1710 unless the group exists; 4000 unless the action is allowed on it."""
-    call.rights.demand(action, {"group:id": (group,)})
+    call.rights.require(action, {"group:id": (group,)})
     if not api.groups.group_exists(group):
         raise failure(1710, f"there is no group '{group}'")
 
@@ -147,8 +147,8 @@ async def _assign(
 async def assign_one(call: Call, api: Api) -> Answer:
     """Add one agent to a group."""
     identity, group, failures = call["agent_id"], call["group_id"], Failures()
-    call.rights.demand("agent:modify_group", facts_of(api, identity))
-    demand_group(call, api, group)
+    call.rights.require("agent:modify_group", facts_of(api, identity))
+    require_group_access(call, api, group)
     row = find_row(api, identity)
     if row is None:
         failures.add(identity, 1701)
@@ -160,7 +160,7 @@ async def assign_one(call: Call, api: Api) -> Answer:
 async def assign(call: Call, api: Api) -> Answer:
     """Add several or all agents to a group."""
     given, group, failures = call["agents_list"], call["group_id"], Failures()
-    demand_group(call, api, group)
+    require_group_access(call, api, group)
     rows = selected(call, api, "agent:modify_group", given, failures)
     async with recorded(call, api, "group assigned", group) as done:
 
@@ -191,8 +191,8 @@ async def _unassign(call: Call, api: Api, row: AgentRow, group: str, *, is_noted
 async def unassign_one(call: Call, api: Api) -> Answer:
     """Remove one agent from one group; every fault ends the call."""
     identity, group = call["agent_id"], call["group_id"]
-    call.rights.demand("agent:modify_group", facts_of(api, identity))
-    demand_group(call, api, group)
+    call.rights.require("agent:modify_group", facts_of(api, identity))
+    require_group_access(call, api, group)
     row = find_row(api, identity)
     code = 1701 if row is None else await _unassign(call, api, row, group)
     if code:
@@ -209,7 +209,7 @@ def _facts_of_group(name: str) -> Facts:
 async def unassign_all_of(call: Call, api: Api) -> Answer:
     """Remove one agent from several or all of its groups."""
     identity, given, failures = call["agent_id"], call["groups_list"], Failures()
-    call.rights.demand("agent:modify_group", facts_of(api, identity))
+    call.rights.require("agent:modify_group", facts_of(api, identity))
     row = find_row(api, identity)
     if row is None or row.is_manager:
         raise failure(1703 if row is not None else 1701)
@@ -237,7 +237,7 @@ async def unassign_all_of(call: Call, api: Api) -> Answer:
 async def unassign(call: Call, api: Api) -> Answer:
     """Remove several or all members from a group."""
     given, group, failures = call["agents_list"], call["group_id"], Failures()
-    demand_group(call, api, group)
+    require_group_access(call, api, group)
     is_all = "all" in given
     rows = selected(call, api, "agent:modify_group", () if is_all else given, failures)
     if is_all:

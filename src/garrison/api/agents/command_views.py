@@ -33,7 +33,7 @@ from garrison.cluster.rpc.agents import (
 )
 from garrison.config.settings import shown_json
 from garrison.core.batches import batched
-from garrison.core.errors import FabricError, Refused
+from garrison.core.errors import CoordinationError, Refused
 from garrison.query.checks import version_of
 
 Answer = dict[str, Any]
@@ -144,7 +144,7 @@ async def respond(call: Call, api: Api) -> Answer:
 async def restart_one(call: Call, api: Api) -> Answer:
     """Restart one agent."""
     identity, failures = call["agent_id"], Failures()
-    call.rights.demand("agent:restart", facts_of(api, identity))
+    call.rights.require("agent:restart", facts_of(api, identity))
     rows = selected(call, api, "agent:restart", [identity], failures)
     return envelope.list_result(await _send(call, api, RestartAgents(), rows, failures), failures, SENT)
 
@@ -152,7 +152,7 @@ async def restart_one(call: Call, api: Api) -> Answer:
 async def restart_group(call: Call, api: Api) -> Answer:
     """Restart the active agents of a group. Members that the caller may see but not restart are failures."""
     group, failures = call["group_id"], Failures()
-    call.rights.demand("group:read", {"group:id": (group,)})
+    call.rights.require("group:read", {"group:id": (group,)})
     if not api.groups.group_exists(group):
         raise failure(1710, f"there is no group '{group}'")
     members = [row.agent.id for row in visible(call, all_rows(api)[1:]) if group in row.agent.groups]
@@ -163,7 +163,7 @@ async def restart_group(call: Call, api: Api) -> Answer:
 async def restart_node(call: Call, api: Api) -> Answer:
     """Restart the active agents that report to a node."""
     node, failures = call["node_id"], Failures()
-    call.rights.demand("cluster:read", {"node:id": (node,)})
+    call.rights.require("cluster:read", {"node:id": (node,)})
     if node not in {each.name for each in api.cluster.nodes()}:
         failures.add(node, 1730)
         return envelope.list_result([], failures, SENT)
@@ -174,11 +174,11 @@ async def restart_node(call: Call, api: Api) -> Answer:
 
 async def uninstall(call: Call, api: Api) -> Answer:
     """Report whether the caller may let agents be uninstalled."""
-    call.rights.demand("agent:uninstall")
+    call.rights.require("agent:uninstall")
     return envelope.message_result("Uninstalling is permitted")
 
 
-def demand_pair(component: str, configuration: str) -> None:
+def require_known_configuration(component: str, configuration: str) -> None:
     """Error 1128 unless the component has this configuration."""
     if configuration not in COMPONENTS[component]:
         raise failure(1128, f"{component} has {', '.join(COMPONENTS[component])}")
@@ -188,7 +188,7 @@ async def live_config(call: Call, api: Api) -> Answer:
     """The running configuration, as the agent reports it. Only users who may change all groups see its secrets."""
     component, configuration = call["component"], call["configuration"]
     row = required_row(call, api, "agent:read", call["agent_id"])
-    demand_pair(component, configuration)
+    require_known_configuration(component, configuration)
     if row.is_manager:
         question = ShowLiveConfiguration(component, configuration)
         return envelope.data_result(await api.cluster.ask(api.cluster.name, question))
@@ -206,17 +206,17 @@ async def live_config(call: Call, api: Api) -> Answer:
         raise failure(1118, "the agent's answer is nested too deeply") from error
 
 
-async def _answer(api: Api, call: Call, identity: str, target: str, question: str) -> str:
+async def _answer(api: Api, call: Call, identity: str, target: str, request: str) -> str:
     """The agent's answer unchanged; error 1117 without an answer."""
     try:
-        return (await api.cluster.do(AskAgent(identity, target, question), call.who)).answer
-    except (FabricError, Refused) as error:
+        return (await api.cluster.do(AskAgent(identity, target, request), call.who)).answer
+    except (CoordinationError, Refused) as error:
         raise failure(1117, f"the agent did not answer: {error}") from error
 
 
-async def _asked(api: Api, call: Call, identity: str, target: str, question: str) -> str:
+async def _asked(api: Api, call: Call, identity: str, target: str, request: str) -> str:
     """The agent's answer after its `ok`; errors 1117, 1118."""
-    answer = await _answer(api, call, identity, target, question)
+    answer = await _answer(api, call, identity, target, request)
     word, _, rest = answer.partition(" ")
     if word != "ok":
         raise failure(1118, f"the agent answered: {answer[:200]}")
@@ -236,7 +236,7 @@ def _object_of(text: str) -> Any:
 async def component_stats(call: Call, api: Api) -> Answer:
     """Statistics of an agent's client or log collector."""
     identity, component, failures = call["agent_id"], call["component"], Failures()
-    call.rights.demand("agent:read", facts_of(api, identity))
+    call.rights.require("agent:read", facts_of(api, identity))
     texts = result_texts("statistics", "were returned")
     rows = selected(call, api, "agent:read", [identity], failures)
     if not rows:
@@ -288,7 +288,7 @@ async def daemon_stats(call: Call, api: Api) -> Answer:
             continue
         try:
             traffic = await api.cluster.do(ShowAgentTraffic(identity), call.who)
-        except (FabricError, Refused) as error:
+        except (CoordinationError, Refused) as error:
             failures.add(identity, 1707, f"node {row.status.node} has no figures of the agent: {error}")
             continue
         for name in dict.fromkeys(call["daemons_list"]):

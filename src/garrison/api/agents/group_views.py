@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from garrison.api.agents import filters, items
-from garrison.api.agents.change_views import demand_group
+from garrison.api.agents.change_views import require_group_access
 from garrison.api.agents.group_items import digest, group_item
 from garrison.api.agents.items import SHAPE
 from garrison.api.agents.views import all_rows, visible
@@ -21,7 +21,7 @@ from garrison.cluster.rpc.groups import AddGroup, RemoveGroup
 from garrison.config.agent_conf import ForbiddenCommands, check
 from garrison.config.xml import decode_xml
 from garrison.config.xml_json import agent_blocks, masked
-from garrison.core.errors import ConfigError, Fault, Refused
+from garrison.core.errors import ConfigError, Diagnostic, Refused
 
 Answer = dict[str, Any]
 
@@ -59,7 +59,7 @@ async def list_groups(call: Call, api: Api) -> Answer:
 async def add(call: Call, api: Api) -> Answer:
     """Create a group with an empty agent.conf."""
     name = call.body["group_id"]
-    call.rights.demand("group:create")
+    call.rights.require("group:create")
     if name in RESERVED:
         raise failure(1713, f"'{name}' is the name of a file in the folder that holds the groups")
     await api.cluster.do(AddGroup(name), call.who)
@@ -90,7 +90,7 @@ async def delete(call: Call, api: Api) -> Answer:
 async def agents_of(call: Call, api: Api) -> Answer:
     """List the agents in the group."""
     name = call["group_id"]
-    demand_group(call, api, name, "group:read")
+    require_group_access(call, api, name, "group:read")
     return await api.thread_pool(lambda: _agents_of(call, api, name))
 
 
@@ -104,7 +104,7 @@ def _agents_of(call: Call, api: Api, name: str) -> Answer:
 async def configuration(call: Call, api: Api) -> Answer:
     """The group's agent.conf, one item for each block. Errors 1710, 1006, 1101."""
     name = call["group_id"]
-    demand_group(call, api, name, "group:read")
+    require_group_access(call, api, name, "group:read")
     blocks = _blocks(_file(api, name, "agent.conf"), f"etc/shared/{name}/agent.conf")
     page = blocks[call["offset"] : call["offset"] + call["limit"]]
     return envelope.list_result(page, None, result_texts("blocks", "were returned"), len(blocks))
@@ -127,7 +127,7 @@ def _file(api: Api, group: str, name: str) -> bytes:
 async def set_configuration(call: Call, api: Api) -> Answer:
     """Replace the group's agent.conf byte for byte after a check."""
     name, content = call["group_id"], call.body
-    demand_group(call, api, name, "group:update_config")
+    require_group_access(call, api, name, "group:update_config")
     path = f"etc/shared/{name}/agent.conf"
     await api.thread_pool(lambda: check_agent_conf(content, path, api))
     await api.cluster.change_file(path, content, call.who, call.precondition)
@@ -142,23 +142,25 @@ def check_agent_conf(content: bytes, path: str, api: Api) -> None:
         raise failure(code, "\n".join(str(fault) for fault in errors[:20]))
 
 
-def agent_conf_faults(content: bytes, path: str, api: Api) -> tuple[int, Sequence[Fault]]:
+def agent_conf_faults(content: bytes, path: str, api: Api) -> tuple[int, Sequence[Diagnostic]]:
     """All faults and warnings of the file, and the error code that belongs to them."""
     expected = "<agent_config> with options for agents"
     if not content.strip():
-        return 1912, [Fault(path=path, line=0, found="the file is empty", expected=expected)]
+        return 1912, [Diagnostic(path=path, line=0, found="the file is empty", expected=expected)]
     try:
         text = content.decode()
     except UnicodeDecodeError as error:
         line = content.count(b"\n", 0, error.start) + 1
-        return 1911, [Fault(path=path, line=line, found="a byte that is not UTF-8", expected="text in UTF-8")]
+        return 1911, [
+            Diagnostic(path=path, line=line, found="a byte that is not UTF-8", expected="text in UTF-8")
+        ]
     try:
         root = decode_xml(text, path)
     except ConfigError as error:
         return 1113, error.faults
     if not root.named("agent_config"):
         return 1113, [
-            Fault(path=path, line=0, found="there is no <agent_config> in the file", expected=expected)
+            Diagnostic(path=path, line=0, found="there is no <agent_config> in the file", expected=expected)
         ]
     try:
         return 1114, check(text, path, api.settings.get("upload_configuration")["remote_commands"])
@@ -171,7 +173,7 @@ def agent_conf_faults(content: bytes, path: str, api: Api) -> tuple[int, Sequenc
 async def files(call: Call, api: Api) -> Answer:
     """The files that the group's agents receive. Failure 1710."""
     name, texts = call["group_id"], result_texts("files", "were returned")
-    call.rights.demand("group:read", _facts(name))
+    call.rights.require("group:read", _facts(name))
     if not api.groups.group_exists(name):
         failures = Failures()
         failures.add(name, 1710)
@@ -187,7 +189,7 @@ async def files(call: Call, api: Api) -> Answer:
 async def file(call: Call, api: Api) -> Answer | ApiReply:
     """One file of the group, raw or parsed. Errors 1710, 1006, 1104."""
     group, name = call["group_id"], call["file_name"]
-    demand_group(call, api, group, "group:read")
+    require_group_access(call, api, group, "group:read")
     content = _file(api, group, name)
     if call["raw"]:
         return file_reply(await shown_file(call, api, group, name, content), "text/plain; charset=utf-8")

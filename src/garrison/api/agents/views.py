@@ -71,7 +71,7 @@ def selected(call: Call, api: Api, action: str, ids: Sequence[str], failures: Fa
 
 def required_row(call: Call, api: Api, action: str, identity: str) -> AgentRow:
     """The row of one id, after a check that `action` is allowed; error 1701."""
-    call.rights.demand(action, facts_of(api, identity))
+    call.rights.require(action, facts_of(api, identity))
     row = find_row(api, identity)
     if row is None:
         raise failure(1701, f"there is no agent {identity}")
@@ -197,16 +197,16 @@ async def summary_os(call: Call, api: Api) -> Answer:
 _PLATFORMS = shape_of(["os"], order="os")
 
 
-def demand_key(call: Call, api: Api, identity: str) -> None:
+def require_key_access(call: Call, api: Api, identity: str) -> None:
     """Error 4000 unless the caller may see the agent and its key."""
     for action in ("agent:read", "agent:read_key"):
-        call.rights.demand(action, facts_of(api, identity))
+        call.rights.require(action, facts_of(api, identity))
 
 
 async def key(call: Call, api: Api) -> Answer:
     """The agent's key line in Base64, for manual enrollment."""
     identity, failures = call["agent_id"], Failures()
-    demand_key(call, api, identity)
+    require_key_access(call, api, identity)
     agent = api.agents.agent(identity)
     texts = result_texts("keys", "were returned")
     if agent is None:

@@ -31,7 +31,7 @@ def ingest_route() -> Route:
 
 async def ingest(call: Call, api: Api) -> dict[str, Any]:
     """The events that the analysis took. A failed item names the event's position, counted from 0."""
-    call.rights.demand("event:ingest")
+    call.rights.require("event:ingest")
     taken, failures = [], Failures()
     for position, event in enumerate(call.body["events"]):
         if not _SURROGATE.search(event) and 0 < len(event.encode()) <= MAX_EVENT_BYTES:
@@ -59,7 +59,7 @@ def otlp_route() -> Route:
 
 async def ingest_otlp(call: Call, api: Api) -> ApiReply:
     """The answer of OTLP, once the logs are written. Exporters repeat a request after the status 503."""
-    call.rights.demand("event:ingest")
+    call.rights.require("event:ingest")
 
     def decode() -> tuple[IngestLogs, bytes]:
         from garrison.api.alerts import otlp  # most nodes never need protobuf

@@ -14,14 +14,14 @@ from garrison.analysis.source import Source
 from garrison.api.rpc import ChangeSharedFile, RunLogTest
 from garrison.api.ruleset.items import malformed_line
 from garrison.cluster import roles as membership
-from garrison.cluster.audit.commands import JournalCommands
+from garrison.cluster.audit.commands import AuditCommands
 from garrison.cluster.commands import CommandDependencies
 from garrison.coordination.dispatcher import handler
 from garrison.coordination.identity.node_info import NodeInfo
-from garrison.core.errors import Fault, PeerError, Refused, RuleError
+from garrison.core.errors import Diagnostic, PeerError, Refused, RuleError
 from garrison.core.garbage import no_collection
 from garrison.core.log import printable
-from garrison.core.rpc import A, Acknowledged, Question, encode
+from garrison.core.rpc import A, Acknowledged, Request, encode
 from garrison.filesync.manifest import kind_of
 from garrison.pipeline.logtest import BadRequest, Process, read_request
 from garrison.pipeline.logtest_server import LogTestServer
@@ -35,7 +35,7 @@ class ApiCluster:
     def __init__(
         self,
         parts: CommandDependencies,
-        journal: JournalCommands,
+        journal: AuditCommands,
         read_with: Callable[[str, bytes | None], Source],
         logtest: LogTestServer | None,
     ) -> None:
@@ -44,7 +44,7 @@ class ApiCluster:
         self._journal = journal
         self._read_with = read_with
         self.note = journal.note
-        self.ask, self.ask_all = parts.dispatcher.ask, parts.dispatcher.ask_all
+        self.ask, self.call_all = parts.dispatcher.ask, parts.dispatcher.call_all
         self._logtest = logtest
         self._checking = asyncio.Lock()
         cluster = parts.config.cluster
@@ -73,9 +73,9 @@ class ApiCluster:
         """The nodes that belong to the cluster but do not run."""
         return self._parts.known_nodes.absent()
 
-    async def do(self, question: Question[A], who: str, *, is_noted: bool = True) -> A:
+    async def do(self, request: Request[A], who: str, *, is_noted: bool = True) -> A:
         """Run a command of the tools for `who`. A change is recorded in the journal unless `is_noted` is False."""
-        return await (self._journal if is_noted else self._parts.dispatcher).run(question, who)
+        return await (self._journal if is_noted else self._parts.dispatcher).run(request, who)
 
     # -- files --------------------------------------------------------------------------------------------------------
 
@@ -94,16 +94,16 @@ class ApiCluster:
     ) -> None:
         """Change the file on all nodes. The content travels through the engine, and its digest goes to the master."""
         digest = None if content is None else await self._parts.shared.changes.put_content(content)
-        await self._parts.dispatcher.ask_master(
+        await self._parts.dispatcher.call_master(
             ChangeSharedFile(path, digest, " ".join(wanted), asked_by=who)
         )
         await self._parts.shared.until_here(path, lambda here: here == digest)
         await self.note("file removed" if content is None else "file changed", path, who)
 
     @handler
-    async def _change_file(self, asked: ChangeSharedFile) -> Acknowledged:
+    async def _change_file(self, request: ChangeSharedFile) -> Acknowledged:
         self._parts.dispatcher.require_master()
-        path, digest, wanted, who = asked.path, asked.digest or None, asked.wanted, asked.asked_by
+        path, digest, wanted, who = request.path, request.digest or None, request.wanted, request.asked_by
         kind = kind_of(path)
         if kind not in CHANGEABLE:
             raise Refused(f"{printable(path)} is not a file that the API changes", 1006)
@@ -122,26 +122,26 @@ class ApiCluster:
         if new := self._new_errors(self._compiled(path, content)[1]):
             raise Refused("\n".join(str(fault) for fault in new[:20])[:1800], 1113)
 
-    def _new_errors(self, faults: Sequence[Fault]) -> list[Fault]:
+    def _new_errors(self, faults: Sequence[Diagnostic]) -> list[Diagnostic]:
         """The errors that the present ruleset does not have."""
         errors = [fault for fault in faults if not fault.is_warning]
         known = {str(fault) for fault in self._compiled("", None)[1]} if errors else set()
         return [fault for fault in errors if str(fault) not in known]
 
-    async def faults_with(self, path: str, content: bytes) -> Sequence[Fault]:
+    async def faults_with(self, path: str, content: bytes) -> Sequence[Diagnostic]:
         """The faults in the file and those that it causes elsewhere. One check runs at a time, because it keeps a
         core busy."""
         async with self._checking:
             return (await asyncio.to_thread(self._checked_with, path, content))[1]
 
-    def _checked_with(self, path: str, content: bytes) -> tuple[Program | None, Sequence[Fault]]:
+    def _checked_with(self, path: str, content: bytes) -> tuple[Program | None, Sequence[Diagnostic]]:
         program, found = self._compiled(path, content)
         own = [fault for fault in found if fault.path == path]
         faults = [*own, *self._new_errors([fault for fault in found if fault.path != path])]
         # A ruleset that is already broken cannot be tried, so its own errors are returned.
         return program, faults or ([] if program else found)
 
-    def _compiled(self, path: str, content: bytes | None) -> tuple[Program | None, Sequence[Fault]]:
+    def _compiled(self, path: str, content: bytes | None) -> tuple[Program | None, Sequence[Diagnostic]]:
         """Compile the ruleset with this content of the file; the program is None when that fails. Faults include
         warnings.
 
@@ -154,12 +154,12 @@ class ApiCluster:
         except RuleError as error:
             return None, error.faults
         except PeerError as error:
-            return None, [Fault(path="the ruleset", line=0, found=error.reason, expected="")]
+            return None, [Diagnostic(path="the ruleset", line=0, found=error.reason, expected="")]
         return program, program.warnings
 
     async def try_with(
         self, path: str, content: bytes, logs: Sequence[Mapping[str, Any]]
-    ) -> tuple[Sequence[Fault], Sequence[Mapping[str, Any]]]:
+    ) -> tuple[Sequence[Diagnostic], Sequence[Mapping[str, Any]]]:
         """The same faults, and the log test's replies with this content of the file. Nothing is stored."""
         if self._logtest is None:
             raise Refused("the log test is switched off in this node (<rule_test>)", 7000)

@@ -35,14 +35,14 @@ class ConfigurationAnswers:
         self._deps = deps
 
     @handler
-    async def _configuration(self, asked: ReadConfiguration) -> ConfigurationItems:
+    async def _configuration(self, request: ReadConfiguration) -> ConfigurationItems:
         text = await asyncio.to_thread(load_text, self._deps.home.conf)
         root = decode_xml(text, str(self._deps.home.conf))
-        shows = asked.shows_secrets
-        if asked.raw:
+        shows = request.shows_secrets
+        if request.raw:
             return ConfigurationItems(raw=text if shows else masked_configuration(text))
         sections = xml_json.sections(root.named("ossec_config"), shows_secrets=shows)
-        name, field = asked.section, asked.field
+        name, field = request.section, request.field
         if field is not None and name is None:
             raise Refused("a field needs its section", 1307)
         if name is None:
@@ -57,11 +57,11 @@ class ConfigurationAnswers:
         return ConfigurationItems([{name: {field: found[field]}}], 1)
 
     @handler
-    async def _live_config(self, asked: ShowLiveConfiguration) -> Document:
-        return live_part(self._deps.config, asked.component, asked.configuration)
+    async def _live_config(self, request: ShowLiveConfiguration) -> Document:
+        return live_part(self._deps.config, request.component, request.configuration)
 
     @handler
-    async def _validation(self, asked: ValidateConfiguration) -> ItemList:
+    async def _validation(self, request: ValidateConfiguration) -> ItemList:
         faults = await asyncio.to_thread(self._faults)
         if faults:
             raise Refused(faults, 1908)
@@ -79,8 +79,8 @@ class ConfigurationAnswers:
         return ""
 
     @handler
-    async def _set_configuration(self, asked: ReplaceConfiguration) -> Acknowledged:
-        text = asked.text
+    async def _set_configuration(self, request: ReplaceConfiguration) -> Acknowledged:
+        text = request.text
         home, settings = self._deps.home, self._deps.settings
         rules = settings.get("upload_configuration")
         commands, may_change_eps = rules["remote_commands"], rules["limits"]["eps"]["allow"]

@@ -31,9 +31,9 @@ class EnrollmentAnswers:
         self._reaching = asyncio.Semaphore(MAX_REACHING)
 
     @handler
-    async def _enrollment(self, asked: ShowEnrollment) -> EnrollmentAccess:
+    async def _enrollment(self, request: ShowEnrollment) -> EnrollmentAccess:
         auth, path = self._deps.config.auth, self._deps.home.authd_pass
-        reveals = asked.reveal and path.is_file()
+        reveals = request.reveal and path.is_file()
         return EnrollmentAccess(
             needs_password=auth.use_password,
             password=password_in(await asyncio.to_thread(load_text, path)) if reveals else None,
@@ -42,12 +42,12 @@ class EnrollmentAnswers:
         )
 
     @handler
-    async def _enrollment_trust(self, asked: CheckCertificate) -> CertificateCheck:
+    async def _enrollment_trust(self, request: CheckCertificate) -> CertificateCheck:
         auth, root = self._deps.config.auth, self._deps.home.root
         certificate, key = root / auth.ssl_manager_cert, root / auth.ssl_manager_key
-        return await asyncio.to_thread(enrollment_trust, certificate, key, asked.addresses)
+        return await asyncio.to_thread(enrollment_trust, certificate, key, request.addresses)
 
     @handler
-    async def _reach(self, asked: ReachAddress) -> Reachability:
+    async def _reach(self, request: ReachAddress) -> Reachability:
         async with self._reaching:
-            return await reach(asked.address, (self._deps.config.auth.port, self._deps.config.agent_port))
+            return await reach(request.address, (self._deps.config.auth.port, self._deps.config.agent_port))

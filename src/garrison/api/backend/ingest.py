@@ -50,20 +50,20 @@ class IngestAnswers:
         """True until a late upload is written, so that its retries do not pile up."""
 
     @handler
-    async def _ingest(self, asked: IngestEvents) -> Acknowledged:
+    async def _ingest(self, request: IngestEvents) -> Acknowledged:
         if wait_s := self._limit.take("", self._clock.monotonic()):
             raise Refused(
                 f"a node takes {MAX_UPLOADS_PER_MINUTE} uploads a minute; wait {int(wait_s) + 1} s", 6005
             )
-        return await self._ingest_logs(IngestLogs([("API-Webhook", text) for text in asked.events]))
+        return await self._ingest_logs(IngestLogs([("API-Webhook", text) for text in request.events]))
 
     @handler
-    async def _ingest_logs(self, asked: IngestLogs) -> Acknowledged:
+    async def _ingest_logs(self, request: IngestLogs) -> Acknowledged:
         if self._is_stalled or not self._analysis.has_room():
             raise Refused("the analysis takes no events now; send them again later", 6005)
         try:
             async with asyncio.timeout(WRITTEN_WITHIN_S):
-                await self._write(asked.logs)
+                await self._write(request.logs)
         except TimeoutError:
             self._is_stalled = True
             self._analysis.after_written(self._resume)

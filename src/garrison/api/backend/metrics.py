@@ -13,7 +13,7 @@ from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.rpc.nodes import OwnStatus
 from garrison.cluster.status.commands import disk_space
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError
+from garrison.core.errors import CoordinationError
 from garrison.core.log import LevelCounter
 from garrison.registry.statuses.model import by_state
 
@@ -81,7 +81,7 @@ class NodeFigures:
         try:
             async with asyncio.timeout(LAG_WITHIN_S):
                 found = await self._parts.link.replicas_of("agents")
-        except (FabricError, TimeoutError):
+        except (CoordinationError, TimeoutError):
             return {}
         return {node: lag for node, lag in found.items() if lag >= 0}
 

@@ -51,7 +51,7 @@ class NodeAnswers:
         self._deps = deps
 
     @handler
-    async def _status(self, asked: ListDaemons) -> ItemList:
+    async def _status(self, request: ListDaemons) -> ItemList:
         running = {part.name for part in self._deps.status().parts if part.running}
         running |= {"wazuh-execd", "wazuh-modulesd", "wazuh-apid"}
         return items_answer(
@@ -59,14 +59,14 @@ class NodeAnswers:
         )
 
     @handler
-    async def _readiness(self, asked: ShowReadiness) -> Readiness:
+    async def _readiness(self, request: ShowReadiness) -> Readiness:
         status = self._deps.status()
         if status.start_fault:
             return Readiness(reasons=[status.start_fault])
         return Readiness(reasons=[] if status.ready and status.open else status.closed or ["it is starting"])
 
     @handler
-    async def _info(self, asked: DescribeManager) -> ItemList:
+    async def _info(self, request: DescribeManager) -> ItemList:
         local = time.localtime(self._deps.clock.now().timestamp())
         found = {
             "path": str(self._deps.home.root),
@@ -81,16 +81,16 @@ class NodeAnswers:
         return items_answer([found])
 
     @handler
-    async def _api_config(self, asked: ShowApiSettings) -> Document:
+    async def _api_config(self, request: ShowApiSettings) -> Document:
         return dict(self._deps.settings.api)
 
     @handler
-    async def _restart(self, asked: RestartManager) -> Acknowledged:
+    async def _restart(self, request: RestartManager) -> Acknowledged:
         self._deps.restart()
         return Acknowledged()
 
     @handler
-    async def _reload(self, asked: ReloadManager) -> ItemList:
+    async def _reload(self, request: ReloadManager) -> ItemList:
         try:
             found = await self._deps.reload()
         except ConfigError as error:
@@ -108,31 +108,31 @@ class NodeAnswers:
         return await asyncio.to_thread(_last_items, path)
 
     @handler
-    async def _logs(self, asked: ReadLog) -> LogItems:
-        options = convert(plain(asked), ListOptions)
+    async def _logs(self, request: ReadLog) -> LogItems:
+        options = convert(plain(request), ListOptions)
         items, is_cut = await self._log_items()
-        found = log_lines.filtered(items, asked.tag, asked.level)
+        found = log_lines.filtered(items, request.tag, request.level)
         page = list_page(found[::-1], options, log_lines.SHAPE, self._deps.clock.now())
         return LogItems(page.items, page.total, is_cut)
 
     @handler
-    async def _logs_summary(self, asked: SummarizeLog) -> LogItems:
+    async def _logs_summary(self, request: SummarizeLog) -> LogItems:
         items, is_cut = await self._log_items()
         counts = log_lines.summary(items)
         return LogItems(counts, len(counts), is_cut)
 
     @handler
-    async def _ruleset_digest(self, asked: DigestRuleset) -> str:
+    async def _ruleset_digest(self, request: DigestRuleset) -> str:
         files = await self._deps.shared.on_disk()
         own = sorted(pair for pair in files.items() if not pair[0].startswith("etc/shared/"))
         return hashlib.sha256(json.dumps(own).encode()).hexdigest()
 
     @handler
-    async def _logtest(self, asked: RunLogTest) -> Document:
+    async def _logtest(self, request: RunLogTest) -> Document:
         if self._deps.logtest is None:
             raise Refused("the log test is switched off in this node (<rule_test>)", 7000)
         try:
-            return await self._deps.logtest.answer(logtest.read_request(encode(asked)))
+            return await self._deps.logtest.answer(logtest.read_request(encode(request)))
         except BadRequest as error:
             return logtest.failure(error.code, error.message)
 

@@ -44,7 +44,7 @@ from garrison.api.route_table import all_routes
 from garrison.api.ruleset.store import RulesetFiles
 from garrison.api.security.accounts import Accounts
 from garrison.api.security.store import SecurityStore
-from garrison.cluster.audit.commands import JournalCommands
+from garrison.cluster.audit.commands import AuditCommands
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.rpc.nodes import OwnStatus, ReloadOutcome
 from garrison.config.model import RulesetConfig
@@ -84,7 +84,7 @@ class ApiDependencies:
     restart: Callable[[], None]
     waiting_bytes: Callable[[], int]
     alert_counts: Callable[[], AlertCounts]
-    journal: JournalCommands
+    journal: AuditCommands
     alerts: AlertSearch
     clear_hosts: ClearTables
     stream: AlertStream

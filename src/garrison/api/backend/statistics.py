@@ -39,18 +39,18 @@ class StatisticsAnswers:
         self._events, self._alerts = events, alerts
 
     @handler
-    async def _daemon_stats(self, asked: ShowDaemonFigures) -> ItemList:
+    async def _daemon_stats(self, request: ShowDaemonFigures) -> ItemList:
         at = self._deps.clock.now().strftime(TIME_FORMAT)
-        wanted = asked.daemons_list or statistics.DAEMONS
+        wanted = request.daemons_list or statistics.DAEMONS
         found = {
             each["name"]: each for each in statistics.daemon_stats(self._deps.status(), self._started, at)
         }
         return items_answer([found[name] for name in wanted if name in found])
 
     @handler
-    async def _stats(self, asked: ShowDayFigures) -> ItemList:
+    async def _stats(self, request: ShowDayFigures) -> ItemList:
         await self.sample()
-        text = asked.date
+        text = request.date
         try:
             day = date.fromisoformat(text) if text else self._deps.clock.now().date()
         except ValueError as error:
@@ -61,23 +61,23 @@ class StatisticsAnswers:
         return items_answer(found)
 
     @handler
-    async def _hourly(self, asked: ShowHourlyMeans) -> ItemList:
+    async def _hourly(self, request: ShowHourlyMeans) -> ItemList:
         await self.sample()
         return items_answer([self._deps.hours.hourly()])
 
     @handler
-    async def _weekly(self, asked: ShowWeeklyMeans) -> ItemList:
+    async def _weekly(self, request: ShowWeeklyMeans) -> ItemList:
         await self.sample()
         return items_answer(self._deps.hours.weekly())
 
     @handler
-    async def _analysisd_stats(self, asked: ShowAnalysisFigures) -> ItemList:
+    async def _analysisd_stats(self, request: ShowAnalysisFigures) -> ItemList:
         return items_answer([statistics.analysisd_stats(self._deps.status())])
 
     @handler
-    async def _remoted_stats(self, asked: ShowChannelFigures) -> ItemList:
+    async def _remoted_stats(self, request: ShowChannelFigures) -> ItemList:
         return items_answer([statistics.remoted_stats(self._deps.status())])
 
     @handler
-    async def _metrics(self, asked: ShowMetrics) -> MetricFigures:
+    async def _metrics(self, request: ShowMetrics) -> MetricFigures:
         return await self._deps.figures()

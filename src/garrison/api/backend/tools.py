@@ -27,25 +27,27 @@ class ToolAnswers:
         self._application = application
 
     @handler
-    async def _call(self, asked: CallApi) -> tuple[int, Any]:
-        path, _, query = asked.target.partition("?")
-        route = self._application.router.find(path)[0].get(asked.method)
+    async def _call(self, request: CallApi) -> tuple[int, Any]:
+        path, _, query = request.target.partition("?")
+        route = self._application.router.find(path)[0].get(request.method)
         if route and (
             route.path.startswith("/security") or RESULT not in route.content_types or not route.actions
         ):
             raise Refused(f"{route.method} {route.path} needs a token: call it over HTTPS", 4000)
 
         async def read_body(max_bytes: int) -> bytes:
-            return b"" if asked.body is None else encode(asked.body)  # the socket has limited its size
+            return b"" if request.body is None else encode(request.body)  # the socket has limited its size
 
         head = RequestHead(
-            method=asked.method,
+            method=request.method,
             path=path,
             query=query,
             headers={"content-type": JSON},
             address="",
             is_counted=False,
         )
-        caller = Caller(User(id=0, name=asked.asked_by, password=""), (), Rights([], "black"), is_local=True)
+        caller = Caller(
+            User(id=0, name=request.asked_by, password=""), (), Rights([], "black"), is_local=True
+        )
         reply = await self._application.answer(head, read_body, caller)
         return reply.status, parse(reply.body)

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from typing import Any
 
-from garrison.api.agents.views import demand_key, required_row, visible_agents
+from garrison.api.agents.views import require_key_access, required_row, visible_agents
 from garrison.api.enrollment.fallbacks import fallbacks, on_other_ports
 from garrison.api.enrollment.steps import EnrollmentOptions, EnrollmentStep, port_test, steps
 from garrison.api.enrollment.trust import EnrollmentTrust, trust
@@ -14,7 +14,7 @@ from garrison.api.http import envelope
 from garrison.api.http.envelope import result_texts
 from garrison.api.http.errors import failure
 from garrison.api.http.routes import Call
-from garrison.api.nodes.cluster_views import demand_on_all_nodes
+from garrison.api.nodes.cluster_views import require_on_all_nodes
 from garrison.api.ports import Api
 from garrison.api.rpc import CheckCertificate, EnrollmentAccess, ReachAddress, ShowEnrollment
 from garrison.coordination.identity.node_info import NodeInfo
@@ -32,7 +32,7 @@ HIDDEN_PASSWORD, HIDDEN_KEY = "PASSWORD", "KEY"
 
 async def commands(call: Call, api: Api) -> Answer:
     """The commands for one host. They contain secrets only with `reveal`, which the journal records."""
-    call.rights.demand("agent:create")
+    call.rights.require("agent:create")
     body, way = call.body, call.body.get("way", "package")
     _check_options(body, way, api)
     reveals = bool(body.get("reveal"))
@@ -93,7 +93,7 @@ def _fallback_nodes(call: Call, api: Api, *, is_wanted: bool) -> Sequence[NodeIn
     """The nodes whose addresses the agent gets as fallbacks. The caller needs the right to see all nodes."""
     if not is_wanted or not api.cluster.is_cluster:
         return ()
-    demand_on_all_nodes(call, api, "cluster:read")
+    require_on_all_nodes(call, api, "cluster:read")
     return api.cluster.nodes()
 
 
@@ -109,13 +109,13 @@ async def _certificates(api: Api, addresses: Sequence[str]) -> str:
 async def _trust(api: Api, addresses: Sequence[str]) -> EnrollmentTrust:
     nodes = api.cluster.nodes()
     asked = [node.name for node in nodes if node.can_enroll]
-    answers, _ = await api.cluster.ask_all(asked, CheckCertificate(addresses))
+    answers, _ = await api.cluster.call_all(asked, CheckCertificate(addresses))
     return trust(nodes, addresses, answers)
 
 
 async def trusted(call: Call, api: Api) -> Answer:
     """The certificates by which agents recognize this cluster, or the reason why there are none."""
-    call.rights.demand("agent:create")
+    call.rights.require("agent:create")
     known = await api.cluster.ask(api.cluster.name, ShowEnrollment())
     nodes = _fallback_nodes(call, api, is_wanted=call["fallbacks"])
     addresses = (call["address"], *fallbacks(nodes, call["address"], known.agent_port))
@@ -132,13 +132,13 @@ def _key(call: Call, api: Api, reveals: bool) -> str:
         raise failure(1307, "agent_id: the id of the agent is missing")
     agent = required_row(call, api, "agent:read", call.body["agent_id"]).agent
     if reveals:
-        demand_key(call, api, agent.id)
+        require_key_access(call, api, agent.id)
     return agent.entry.line() if reveals else HIDDEN_KEY
 
 
 async def reach(call: Call, api: Api) -> Answer:
     """Test whether this node reaches an address on the ports for agents."""
-    call.rights.demand("agent:create")
+    call.rights.require("agent:create")
     return envelope.data_result(plain(await api.cluster.ask(api.cluster.name, ReachAddress(call["address"]))))
 
 

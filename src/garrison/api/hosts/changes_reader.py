@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from garrison.api.hosts.changes import RowVersion, differences, timeline
 from garrison.api.hosts.kinds import SINCE, HostKind, is_shared
 from garrison.api.hosts.past import HostState
-from garrison.api.hosts.rows import RowSpan, SelectedRows, demand_kept, item_of, item_sql, valid_at
+from garrison.api.hosts.rows import RowSpan, SelectedRows, item_of, item_sql, require_retained, valid_at
 from garrison.api.hosts.selection import RowSelection
 from garrison.api.http import formats
 from garrison.api.http.errors import failure
@@ -76,7 +76,7 @@ def time_differences(
     hosts: HostReader, kind: HostKind, agent: int, after: int, until: int | None
 ) -> list[Document]:
     """Return the differences of a host between two moments. Errors 1405, 1412."""
-    demand_kept(hosts, after)
+    require_retained(hosts, after)
     rows = _rows(hosts, kind, agent, until)
     ended = RowSpan("", f"{_ended(after)} AND (r.since <= {after:d} OR r.is_initial)")
     began = RowSpan(_began(after), f"{_began(after)} AND r.until > :at")

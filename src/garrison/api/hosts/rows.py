@@ -54,7 +54,7 @@ def valid_at(moment: int | None) -> RowSpan:
     return RowSpan(f"r.since <= {moment:d}", f"r.since <= {moment:d} AND r.until > {moment:d}")
 
 
-def demand_kept(hosts: HostReader, moment: int | None) -> None:
+def require_retained(hosts: HostReader, moment: int | None) -> None:
     """Error 1412 when the rows of this moment are deleted, because an answer would lack them without a sign."""
     if moment is not None and moment < hosts.kept_since:
         raise failure(1412, f"the history of hosts begins at {time_of(hosts.kept_since):%Y-%m-%dT%H:%M:%SZ}")
@@ -78,7 +78,7 @@ class SelectedRows:
     """The rows of a selection in one view of the store. `shared` and `own` are its conditions on contents and rows."""
 
     def __init__(self, hosts: HostReader, selection: RowSelection) -> None:
-        demand_kept(hosts, selection.as_of)
+        require_retained(hosts, selection.as_of)
         self.selection = selection
         self.kind = selection.kind
         self.span = valid_at(selection.as_of)

@@ -13,7 +13,7 @@ from garrison.api.agents.views import Answer, required_row, selected
 from garrison.api.hosts.arguments import readable_agents, selection_of, start_in
 from garrison.api.hosts.kinds import HostKind
 from garrison.api.hosts.pages import changed_span, row_page, with_changes
-from garrison.api.hosts.rows import SelectedRows, demand_kept
+from garrison.api.hosts.rows import SelectedRows, require_retained
 from garrison.api.http import envelope
 from garrison.api.http.envelope import Failures, result_texts
 from garrison.api.http.errors import failure
@@ -59,7 +59,7 @@ async def list_rows(listed: StockList, call: Call, api: Api) -> Answer:
 def _list_rows(listed: StockList, call: Call, api: Api, hosts: HostReader) -> Answer:
     kind, failures, options = listed.kind, Failures(), list_options(call.values)
     if (since := start_in(call, "changes_since", "as_of")) is not None:
-        demand_kept(hosts, since)
+        require_retained(hosts, since)
         kind = with_changes(kind, since)
     selection = selection_of(call, kind, readable_agents(call, api, kind.action, failures), DATABASE_LIST)
     for name in (*(each.name for each in listed.filters), "policy_id"):

@@ -32,7 +32,7 @@ from garrison.api.hosts.changes_reader import (
 from garrison.api.hosts.kinds import INVENTORY_READ, KINDS, SINCE, HostKind
 from garrison.api.hosts.pages import row_page, value_page
 from garrison.api.hosts.past import HostPast, HostState
-from garrison.api.hosts.rows import SelectedRows, apply_match, demand_kept
+from garrison.api.hosts.rows import SelectedRows, apply_match, require_retained
 from garrison.api.hosts.selection import RowSelection
 from garrison.api.http import envelope, formats
 from garrison.api.http.envelope import Failures, result_texts
@@ -116,7 +116,7 @@ def _matching(
     **more: kinds.HostField,
 ) -> SelectedRows:
     kind = KINDS[call["kind"]].with_fields(since=SINCE, **more)
-    call.rights.demand_somewhere(kind.action)
+    call.rights.require_on_any_resource(kind.action)
     agents = [state.agent] if state else readable_agents(call, api, kind.action, failures)
     selection = selection_of(call, kind, agents, as_of=state.as_of if state else None)
     if call["match"] is not None:
@@ -148,7 +148,7 @@ def _host(call: Call, api: Api, parameter: str = "agent_id") -> AgentRow:
     """Return the agent of a parameter. A removed agent counts, because its past stays. Errors 1701, 4000."""
     if (agent := api.agents.record(call[parameter])) is None or not agent.removed:
         return required_row(call, api, INVENTORY_READ, call[parameter])
-    call.rights.demand(INVENTORY_READ, (row := AgentRow(agent, NEVER)).facts())
+    call.rights.require(INVENTORY_READ, (row := AgentRow(agent, NEVER)).facts())
     return row
 
 
@@ -157,14 +157,14 @@ def _readable(call: Call, default: Iterable[str], *rows: AgentRow) -> list[HostK
     given = call.values.get("kinds", ())
     for name in set(given):
         for row in rows:
-            call.rights.demand(KINDS[name].action, row.facts())
+            call.rights.require(KINDS[name].action, row.facts())
     chosen = (KINDS[name] for name in dict.fromkeys(given or default))
     return [kind for kind in chosen if all(call.rights.allows(kind.action, row.facts()) for row in rows)]
 
 
 def _items(call: Call, api: Api, hosts: HostReader) -> Answer:
     host, kind = _host(call, api), KINDS[call["kind"]]
-    call.rights.demand(kind.action, host.facts())
+    call.rights.require(kind.action, host.facts())
     state = HostPast(call, api, hosts, host, [kind]).state(kind, moment_in(call, "as_of"))
     rows = _matching(call, api, hosts, Failures(), state)
     order = "policy_id,id" if rows.kind.name == "checks" else rows.kind.identity[0]
@@ -243,8 +243,8 @@ def _diff(call: Call, api: Api, hosts: HostReader) -> Answer:
             raise failure(1307, "two hosts are compared at one moment; give 'to' without 'from'")
         rows.append(_host(call, api, "other"))
     chosen = _readable(call, LASTING, *rows)
-    demand_kept(hosts, start)
-    demand_kept(hosts, end)
+    require_retained(hosts, start)
+    require_retained(hosts, end)
     pasts = [HostPast(call, api, hosts, row, chosen) for row in rows]
     known, gaps = _known(call, chosen, end, *pasts)
     for kind in known:

@@ -32,7 +32,7 @@ from garrison.api.ports import Api
 from garrison.api.rpc import ShowMetrics
 from garrison.api.security.accounts import Caller
 from garrison.api.security.context import is_context
-from garrison.api.security.declared_rights import answering_node, demand_declared
+from garrison.api.security.declared_rights import answering_node, require_declared_rights
 from garrison.api.security.model import User
 from garrison.api.security.rights import Policy, Rights
 from garrison.core.errors import GarrisonError
@@ -117,7 +117,7 @@ class Application:
             self._count(f"{head.address} {caller.user.name}")
         call = await self._checked_call(found, parts, head, caller, read_body)
         try:
-            demand_declared(call, self.api, found)
+            require_declared_rights(call, self.api, found)
             return await self._run(found, call)
         except GarrisonError as error:
             fault = translated(error)
@@ -204,7 +204,7 @@ class Application:
 
     async def _metrics(self, call: Call) -> ApiReply:
         """The metrics of this node and of its API."""
-        call.rights.demand("manager:read")
+        call.rights.require("manager:read")
         report = await self.api.cluster.ask(self.api.cluster.name, ShowMetrics())
         counted = self.counters
         own = metrics.api_metrics(

@@ -11,7 +11,14 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from garrison.api.http.codes import CODES, REGISTRY_CODES, REMEDIATIONS, TITLES
-from garrison.core.errors import EngineAway, EngineLost, FabricError, GarrisonError, Refused, StoreError
+from garrison.core.errors import (
+    ClusterDataLost,
+    ClusterUnavailable,
+    CoordinationError,
+    GarrisonError,
+    Refused,
+    StoreError,
+)
 from garrison.hosts.reader import StoreUnderRepair
 
 MAX_DETAIL = 1000
@@ -78,13 +85,13 @@ def translated(error: GarrisonError) -> ApiError:
         if code == BUSY:
             return failure(code, error.message, Retry_After="5")
         return failure(code, error.message) if code in CODES else failure(1000, error.message)
-    if isinstance(error, EngineAway):
-        is_lost = isinstance(error, EngineLost)
+    if isinstance(error, ClusterUnavailable):
+        is_lost = isinstance(error, ClusterDataLost)
         detail = (
             str(error) if is_lost else f"the cluster engine is away, so nothing can be changed now: {error}"
         )
         return failure(3023, detail, status=503, Retry_After="5")
-    if isinstance(error, FabricError):
+    if isinstance(error, CoordinationError):
         return failure(3018, str(error))
     if isinstance(error, StoreUnderRepair):
         return failure(

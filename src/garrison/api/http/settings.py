@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from garrison.core import version
-from garrison.core.errors import ConfigError, Fault
+from garrison.core.errors import ConfigError, Diagnostic
 
 LENIENT = ("unknown-query", "list-repr", "ar-all")
 _FILE = re.compile(r"[\w\-.]{1,128}", re.ASCII)
@@ -158,7 +158,7 @@ class ApiSettings:
 
 def read_settings(api: Any, security: Any, api_path: str, security_path: str) -> ApiSettings:
     """Read the settings from two YAML documents (None for a missing file); `ConfigError` with all faults."""
-    faults: list[Fault] = []
+    faults: list[Diagnostic] = []
     found = ApiSettings(
         _effective(api, KEYS, api_path, "", faults),
         _effective(security, SECURITY_KEYS, security_path, "", faults),
@@ -168,24 +168,26 @@ def read_settings(api: Any, security: Any, api_path: str, security_path: str) ->
     return found
 
 
-def _effective(given: Any, known: Mapping[str, Any], path: str, key: str, faults: list[Fault]) -> Tree:
+def _effective(given: Any, known: Mapping[str, Any], path: str, key: str, faults: list[Diagnostic]) -> Tree:
     if given is None:
         given = {}
     if not isinstance(given, dict):
         faults.append(
-            Fault(path=path, line=0, found=f"{key or 'the file'} is not a mapping", expected="key: value")
+            Diagnostic(
+                path=path, line=0, found=f"{key or 'the file'} is not a mapping", expected="key: value"
+            )
         )
         given = {}
     for name in given:
         if name not in known:
             expected = f"one of {', '.join(known)}"
             faults.append(
-                Fault(path=path, line=0, found=f"unknown key '{key}{str(name)[:60]}'", expected=expected)
+                Diagnostic(path=path, line=0, found=f"unknown key '{key}{str(name)[:60]}'", expected=expected)
             )
     return {name: _value(given.get(name), each, path, f"{key}{name}", faults) for name, each in known.items()}
 
 
-def _value(given: Any, known: Any, path: str, key: str, faults: list[Fault]) -> Any:
+def _value(given: Any, known: Any, path: str, key: str, faults: list[Diagnostic]) -> Any:
     if isinstance(known, Mapping):
         return _effective(given, known, path, f"{key}.", faults)
     default, check = known
@@ -193,6 +195,6 @@ def _value(given: Any, known: Any, path: str, key: str, faults: list[Fault]) -> 
         return default
     expected = check(given)
     if expected is not None:
-        faults.append(Fault(path=path, line=0, found=f"{key} is {given!r:.80}", expected=expected))
+        faults.append(Diagnostic(path=path, line=0, found=f"{key} is {given!r:.80}", expected=expected))
         return default
     return [given] if isinstance(default, list) and isinstance(given, str) else given

@@ -19,7 +19,7 @@ from cryptography.x509.oid import NameOID
 
 from garrison.api.http.settings import ApiSettings, read_settings
 from garrison.config.home import Home
-from garrison.core.errors import ConfigError, Fault
+from garrison.core.errors import ConfigError, Diagnostic
 from garrison.core.files import write_atomic
 
 FOLDER = "api/configuration"
@@ -74,8 +74,8 @@ def _document(path: Path) -> Any:
         raise ConfigError([_fault(path, "not YAML", "key: value", line)]) from error
 
 
-def _fault(path: Path, found: str, expected: str, line: int = 0) -> Fault:
-    return Fault(path=str(path), line=line, found=found, expected=expected)
+def _fault(path: Path, found: str, expected: str, line: int = 0) -> Diagnostic:
+    return Diagnostic(path=str(path), line=line, found=found, expected=expected)
 
 
 def ensure_certificate(root: Path, settings: ApiSettings, now: datetime) -> tuple[Path, Path]:

@@ -33,7 +33,7 @@ from garrison.cluster.rpc.failover import (
 from garrison.cluster.rpc.status import ListChanges, ShowClusterStatus, ShowMinutes
 from garrison.config.settings import without_secrets
 from garrison.core.errors import Refused
-from garrison.core.rpc import TABLE, A, Question, plain
+from garrison.core.rpc import TABLE, A, Request, plain
 from garrison.filesync.manifest import kind_of
 from garrison.outputs.rpc import ResendDeadLetters, SendTestAlert
 
@@ -45,13 +45,13 @@ VERSIONS = result_texts("versions", "were returned")
 SHAPE_OF_VERSIONS = shape_of(["number", "who", "at", "message", "back_to", "nodes"], numbers=["number", "at"])
 
 
-def demand_on_all_nodes(call: Call, api: Api, action: str) -> None:
+def require_on_all_nodes(call: Call, api: Api, action: str) -> None:
     """Error 4000 unless the action is allowed on every live node."""
     for name in dict.fromkeys([api.cluster.name, *(each.name for each in api.cluster.nodes())]):
-        call.rights.demand(action, {"node:id": (name,)})
+        call.rights.require(action, {"node:id": (name,)})
 
 
-async def run_command(call: Call, api: Api, kind: type[Question[A]], **more: object) -> A:
+async def run_command(call: Call, api: Api, kind: type[Request[A]], **more: object) -> A:
     """Return the answer to a command whose members are the call's parameters and `more`.
 
     A refusal without a number becomes status 400, because the caller must act.
@@ -64,22 +64,22 @@ async def run_command(call: Call, api: Api, kind: type[Question[A]], **more: obj
         raise failure(1000, error.message, status=400) from error
 
 
-def cluster_command(kind: type[Question[object]], action: str = "cluster:read") -> Handler:
+def cluster_command(kind: type[Request[object]], action: str = "cluster:read") -> Handler:
     """An operation that runs a command for the whole cluster."""
 
     async def answer(call: Call, api: Api) -> Answer:
-        demand_on_all_nodes(call, api, action)
+        require_on_all_nodes(call, api, action)
         return envelope.data_result(plain(await run_command(call, api, kind)))
 
     return answer
 
 
-def node_command(kind: type[Question[object]]) -> Handler:
+def node_command(kind: type[Request[object]]) -> Handler:
     """An operation that runs a command on the node in the path."""
 
     async def answer(call: Call, api: Api) -> Answer:
         node = call["node_id"]
-        call.rights.demand("cluster:restart", {"node:id": (node,)})
+        call.rights.require("cluster:restart", {"node:id": (node,)})
         found = await run_command(call, api, kind, node=node)
         return envelope.data_result(plain(found), f"{TABLE[kind].name}: {node}")
 
@@ -88,7 +88,7 @@ def node_command(kind: type[Question[object]]) -> Handler:
 
 async def drift(call: Call, api: Api) -> Answer:
     """Differences between nodes; `all` includes the expected ones."""
-    demand_on_all_nodes(call, api, "cluster:read")
+    require_on_all_nodes(call, api, "cluster:read")
     found = await run_command(call, api, ShowDrift)
     if not call["all"]:
         settings, files = (
@@ -107,22 +107,22 @@ FILES: dict[str, tuple[str, str]] = {
 
 async def drift_diff(call: Call, api: Api) -> Answer:
     """The difference between a node's file and the cluster's. It needs the right to read the file."""
-    demand_on_all_nodes(call, api, "cluster:read")
+    require_on_all_nodes(call, api, "cluster:read")
     path = call["file"]
     kind, parts = kind_of(path), path.split("/")
     if kind == "groups":
-        call.rights.demand("group:read", {"group:id": (parts[2],)})
+        call.rights.require("group:read", {"group:id": (parts[2],)})
     elif kind == "vulnerabilities" and not call.rights.allows_all("syscollector:read", "agent:id"):
         raise failure(4000, "this file needs syscollector:read on all agents")
     elif kind in FILES:
         action, resource = FILES[kind]
-        call.rights.demand(action, {resource: (parts[-1],)})
+        call.rights.require(action, {resource: (parts[-1],)})
     return envelope.data_result(plain(await run_command(call, api, CompareFile)))
 
 
 async def journal(call: Call, api: Api) -> Answer:
     """The journal of changes, newest first."""
-    call.rights.demand("security:read_config")
+    call.rights.require("security:read_config")
     found = await run_command(call, api, ListChanges)
     if call["kind"]:
         found = [each for each in found if each.kind in call["kind"]]
@@ -132,7 +132,7 @@ async def journal(call: Call, api: Api) -> Answer:
 
 async def versions(call: Call, api: Api) -> Answer:
     """The versions of the pushed configuration, newest first, without their texts."""
-    demand_on_all_nodes(call, api, "cluster:read")
+    require_on_all_nodes(call, api, "cluster:read")
     rows = plain(await run_command(call, api, ListConfigVersions))
     found = [{name: value for name, value in row.items() if name != "text"} for row in rows]
     page = list_page(found, list_options(call.values), SHAPE_OF_VERSIONS, call.at)
@@ -141,7 +141,7 @@ async def versions(call: Call, api: Api) -> Answer:
 
 async def version_diff(call: Call, api: Api) -> Answer:
     """The changes in one version. Secret options are never pushed, but arguments of commands may hold secrets."""
-    demand_on_all_nodes(call, api, "cluster:read")
+    require_on_all_nodes(call, api, "cluster:read")
     number = int(call["version"])
     found = await run_command(call, api, CompareVersions, new=number)
     return envelope.data_result({"version": number, "diff": without_secrets(found.text)})

@@ -22,8 +22,8 @@ from garrison.api.rpc import (
 )
 from garrison.cluster.rpc.nodes import NodeHealth, ShowHealth, SyncPeriod
 from garrison.coordination.identity.node_info import NodeInfo
-from garrison.core.errors import FabricError
-from garrison.core.rpc import A, Question
+from garrison.core.errors import CoordinationError
+from garrison.core.rpc import A, Request
 
 NODES = result_texts("nodes", "were returned")
 
@@ -50,24 +50,24 @@ def _chosen_nodes(call: Call, api: Api, actions: str, failures: Failures) -> lis
     return [nodes[name] for name in names if name in nodes]
 
 
-def demand_cluster(api: Api) -> None:
+def require_cluster(api: Api) -> None:
     """Error 3013 when there is no cluster."""
     if not api.cluster.is_cluster:
         raise failure(3013)
 
 
-def ask_nodes(
-    question: Question[A], actions: str, make: Callable[[str, A], Answer], texts: ResultTexts
+def all_nodes_view(
+    request: Request[A], actions: str, make: Callable[[str, A], Answer], texts: ResultTexts
 ) -> Handler:
     """An operation that asks several nodes at once and joins their answers. Nodes that do not answer are failures."""
 
     async def answer(call: Call, api: Api) -> Answer:
-        demand_cluster(api)
+        require_cluster(api)
         failures = Failures()
         nodes = _chosen_nodes(call, api, actions, failures)
-        answers, errors = await api.cluster.ask_all([each.name for each in nodes], question)
+        answers, errors = await api.cluster.call_all([each.name for each in nodes], request)
         for name, error in errors.items():
-            fault, is_away = translated(error), isinstance(error, FabricError)
+            fault, is_away = translated(error), isinstance(error, CoordinationError)
             failures.add(name, 3023 if is_away else fault.code or 1000, "" if is_away else fault.detail)
         return envelope.list_result([make(name, said) for name, said in answers.items()], failures, texts)
 
@@ -76,7 +76,7 @@ def ask_nodes(
 
 async def nodes(call: Call, api: Api) -> Answer:
     """The live nodes."""
-    demand_cluster(api)
+    require_cluster(api)
     failures = Failures()
     found = [
         {
@@ -96,7 +96,7 @@ async def nodes(call: Call, api: Api) -> Answer:
 
 async def health(call: Call, api: Api) -> Answer:
     """The synchronization state of each node."""
-    demand_cluster(api)
+    require_cluster(api)
     failures = Failures()
     names = [each.name for each in _chosen_nodes(call, api, "cluster:read", failures)]
     if not names:
@@ -151,15 +151,15 @@ def _period(found: SyncPeriod | None, end: str) -> Answer:
 
 async def status(call: Call, api: Api) -> Answer:
     """Whether there is a cluster; this works without one."""
-    call.rights.demand("cluster:status")
+    call.rights.require("cluster:status")
     word = "yes" if api.cluster.is_cluster else "no"
     return envelope.data_result({"enabled": word, "running": word})
 
 
 async def local_info(call: Call, api: Api) -> Answer:
     """The called node."""
-    demand_cluster(api)
-    call.rights.demand("cluster:read", node_facts(api.cluster.name))
+    require_cluster(api)
+    call.rights.require("cluster:read", node_facts(api.cluster.name))
     own = next((each.type for each in api.cluster.nodes() if each.name == api.cluster.name), "worker")
     item = {"node": api.cluster.name, "cluster": api.cluster.cluster_name, "type": own}
     return envelope.list_result([item], None, NODES)
@@ -167,15 +167,15 @@ async def local_info(call: Call, api: Api) -> Answer:
 
 async def local_config(call: Call, api: Api) -> Answer:
     """The cluster section of the called node."""
-    demand_cluster(api)
-    call.rights.demand("cluster:read", node_facts(api.cluster.name))
+    require_cluster(api)
+    call.rights.require("cluster:read", node_facts(api.cluster.name))
     found = await api.cluster.ask(api.cluster.name, ShowLiveConfiguration("com", "cluster"))
     return envelope.list_result([found], None, result_texts("configurations", "were returned"))
 
 
 async def restart_nodes(call: Call, api: Api) -> Answer:
     """Restart nodes: the called one is the last, so that it can answer."""
-    demand_cluster(api)
+    require_cluster(api)
     texts, failures = result_texts("nodes", "were told to restart"), Failures()
     chosen = [each.name for each in _chosen_nodes(call, api, RESTART, failures)]
     if not chosen and not len(failures):
@@ -183,7 +183,7 @@ async def restart_nodes(call: Call, api: Api) -> Answer:
     ordered = [name for name in chosen if name != api.cluster.name]
     if chosen:
         await api.cluster.note("restart asked", ", ".join(chosen), call.who)
-    found = await api.cluster.ask_all(ordered, RestartManager())
+    found = await api.cluster.call_all(ordered, RestartManager())
     done = list(found.answers)
     for name in found.failures:
         failures.add(name, 3023)
@@ -193,7 +193,7 @@ async def restart_nodes(call: Call, api: Api) -> Answer:
     return envelope.list_result(sorted(done), failures, texts)
 
 
-reload_nodes = ask_nodes(
+reload_nodes = all_nodes_view(
     ReloadManager(),
     RESTART,
     lambda name, said: reload_item(name, said.items),
@@ -201,7 +201,7 @@ reload_nodes = ask_nodes(
 )
 
 
-validate_nodes = ask_nodes(
+validate_nodes = all_nodes_view(
     ValidateConfiguration(),
     "cluster:read",
     lambda name, said: {"name": name, "status": "OK"},
@@ -209,7 +209,7 @@ validate_nodes = ask_nodes(
 )
 
 
-api_config_nodes = ask_nodes(
+api_config_nodes = all_nodes_view(
     ShowApiSettings(),
     "cluster:read_api_config",
     lambda name, said: {"node_name": name, "node_api_config": said},
@@ -219,12 +219,12 @@ api_config_nodes = ask_nodes(
 
 async def ruleset_synced(call: Call, api: Api) -> Answer:
     """Whether the custom rules, decoders and lists of each node equal the master's."""
-    demand_cluster(api)
+    require_cluster(api)
     failures = Failures()
     infos = _chosen_nodes(call, api, "cluster:read", failures)
     master = next((each.name for each in api.cluster.nodes() if each.type == "master"), None)
     asked = dict.fromkeys([*(each.name for each in infos), *([master] if master else [])])
-    found, errors = await api.cluster.ask_all(list(asked), DigestRuleset())
+    found, errors = await api.cluster.call_all(list(asked), DigestRuleset())
     truth = found.get(master) if master is not None else None
     items = []
     for each in infos:

@@ -8,7 +8,7 @@ from garrison.api.http.parameters import Parameter, flag, listing
 from garrison.api.http.routes import OCTETS, RESULT, XML, Body, Handler, Route, route
 from garrison.api.nodes import log_lines, node_list_views
 from garrison.api.nodes import node_views as views
-from garrison.api.nodes.node_views import ask_node, ask_this_node
+from garrison.api.nodes.node_views import local_node_view, named_node_view
 from garrison.api.nodes.sections import SECTIONS
 from garrison.api.nodes.statistics import DAEMONS
 from garrison.api.rpc import (
@@ -26,7 +26,7 @@ from garrison.api.rpc import (
     SummarizeLog,
     ValidateConfiguration,
 )
-from garrison.core.rpc import Question
+from garrison.core.rpc import Request
 
 NODES = Parameter(name="nodes_list", form=formats.NAMES, is_list=True, default=(), about="only these nodes")
 SECTION = Parameter(name="section", choices=SECTIONS)
@@ -40,7 +40,7 @@ LOGS = (
 )
 UPLOAD = Body(content_type=OCTETS)
 
-_NODE_QUERIES: tuple[tuple[str, type[Question[ItemList]], tuple[Parameter, ...], str, bool], ...] = (
+_NODE_QUERIES: tuple[tuple[str, type[Request[ItemList]], tuple[Parameter, ...], str, bool], ...] = (
     ("status", ListDaemons, (), "states", False),
     ("info", DescribeManager, (), "particulars", False),
     ("configuration", ReadConfiguration, (SECTION, FIELD, RAW), "configurations", False),
@@ -67,7 +67,7 @@ def node_routes() -> list[Route]:
                 f"GET /manager/{end}",
                 "manager:read",
                 f"{what} of this node",
-                ask_this_node(question, what),
+                local_node_view(question, what),
                 query=[*query, *more],
                 content_types=types,
                 is_deprecated=is_old,
@@ -78,7 +78,7 @@ def node_routes() -> list[Route]:
                 f"GET /cluster/{{node_id}}/{end}",
                 "cluster:read",
                 f"{what} of a node",
-                ask_node(question, what),
+                named_node_view(question, what),
                 path=[NODE],
                 query=query,
                 content_types=types,
@@ -110,7 +110,7 @@ def _manager() -> list[Route]:
             "GET /manager/configuration/validation",
             "manager:read",
             "faults of its configuration",
-            ask_this_node(ValidateConfiguration, "configurations"),
+            local_node_view(ValidateConfiguration, "configurations"),
         ),
         route(
             "PUT /manager/restart",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from garrison.api.agents.command_views import demand_pair
+from garrison.api.agents.command_views import require_known_configuration
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply, Failures, file_reply, result_texts
 from garrison.api.http.errors import ApiError, translated
@@ -26,16 +26,16 @@ from garrison.api.security.rights import Facts
 from garrison.config.protected import refused_commands
 from garrison.config.xml import decode_xml
 from garrison.core import version
-from garrison.core.errors import ConfigError, FabricError, Fault, GarrisonError, Refused
-from garrison.core.rpc import A, Question, read_question
+from garrison.core.errors import ConfigError, CoordinationError, Diagnostic, GarrisonError, Refused
+from garrison.core.rpc import A, Request, decode_request
 
 Answer = dict[str, Any]
 
 
-def question_of(kind: type[Question[A]], call: Call, **more: object) -> Question[A]:
+def question_of(kind: type[Request[A]], call: Call, **more: object) -> Request[A]:
     """Return the question whose members are the call's parameters of the same names, and `more`."""
     given = {name: value for name, value in call.values.items() if value is not None}
-    return read_question(given | more, kind)
+    return decode_request(given | more, kind)
 
 
 def node_facts(name: str) -> Facts:
@@ -58,23 +58,23 @@ async def root(call: Call, api: Api) -> Answer:
     return envelope.data_result(data)
 
 
-def ask_this_node(kind: type[Question[ItemList]], what: str) -> Handler:
+def local_node_view(kind: type[Request[ItemList]], what: str) -> Handler:
     """An operation that asks the called node. Callers who may change a configuration also see its secrets."""
 
     async def answer(call: Call, api: Api) -> Answer | ApiReply:
-        call.rights.demand("manager:read")
+        call.rights.require("manager:read")
         sees = call.rights.allows("manager:update_config")
         return await _ask(api, api.cluster.name, question_of(kind, call, shows_secrets=sees), what)
 
     return answer
 
 
-def ask_node(kind: type[Question[ItemList]], what: str) -> Handler:
+def named_node_view(kind: type[Request[ItemList]], what: str) -> Handler:
     """An operation that asks the node in the path; failure 1730 when it is unknown."""
 
     async def answer(call: Call, api: Api) -> Answer | ApiReply:
         node = call["node_id"]
-        call.rights.demand("cluster:read", node_facts(node))
+        call.rights.require("cluster:read", node_facts(node))
         if node not in node_names(api):
             return _missing_node(node, what)
         sees = call.rights.allows("cluster:update_config", node_facts(node))
@@ -93,10 +93,10 @@ def _missing_node(node: str, what: str, code: int = 1730) -> Answer:
     return envelope.list_result([], failures, result_texts(what, "were returned"))
 
 
-async def _ask(api: Api, node: str, question: Question[ItemList], what: str) -> Answer | ApiReply:
+async def _ask(api: Api, node: str, request: Request[ItemList], what: str) -> Answer | ApiReply:
     try:
-        found = await api.cluster.ask(node, question)
-    except FabricError:
+        found = await api.cluster.ask(node, request)
+    except CoordinationError:
         if node == api.cluster.name:
             raise
         return _missing_node(node, what, 3023)
@@ -120,10 +120,10 @@ def live_config_of(is_manager: bool) -> Handler:
     async def answer(call: Call, api: Api) -> Answer:
         node = api.cluster.name if is_manager else call["node_id"]
         if is_manager:
-            call.rights.demand("manager:read")
+            call.rights.require("manager:read")
         else:
-            call.rights.demand("cluster:read", node_facts(node))
-        demand_pair(call["component"], call["configuration"])
+            call.rights.require("cluster:read", node_facts(node))
+        require_known_configuration(call["component"], call["configuration"])
         if node not in node_names(api):
             return _missing_node(node, "configurations")
         found = await api.cluster.ask(node, question_of(ShowLiveConfiguration, call))
@@ -140,9 +140,9 @@ def configuration_upload(is_manager: bool) -> Handler:
     async def answer(call: Call, api: Api) -> Answer:
         node = api.cluster.name if is_manager else call["node_id"]
         if is_manager:
-            call.rights.demand("manager:update_config")
+            call.rights.require("manager:update_config")
         else:
-            call.rights.demand("cluster:update_config", node_facts(node))
+            call.rights.require("cluster:update_config", node_facts(node))
         texts, failures = result_texts("configurations", "were changed"), Failures()
         if node not in node_names(api):
             failures.add(node, 1730)
@@ -159,7 +159,7 @@ def configuration_upload(is_manager: bool) -> Handler:
             await api.cluster.ask(node, ReplaceConfiguration(text))
         except GarrisonError as error:
             found = translated(error)
-            if isinstance(error, FabricError) and not isinstance(error, ApiError):
+            if isinstance(error, CoordinationError) and not isinstance(error, ApiError):
                 failures.add(node, 3023)
             else:
                 failures.add(node, found.code or 1125, found.detail)
@@ -170,7 +170,7 @@ def configuration_upload(is_manager: bool) -> Handler:
     return answer
 
 
-def _refused_commands(api: Api, text: str) -> Sequence[Fault]:
+def _refused_commands(api: Api, text: str) -> Sequence[Diagnostic]:
     """The commands that this node's API does not allow. The receiving node checks its own settings too."""
     try:
         document = decode_xml(text, "etc/ossec.conf")
@@ -183,7 +183,7 @@ def _refused_commands(api: Api, text: str) -> Sequence[Fault]:
 
 async def api_config(call: Call, api: Api) -> Answer:
     """The effective configuration of this node's API."""
-    call.rights.demand("manager:read_api_config")
+    call.rights.require("manager:read_api_config")
     item = {"node_name": api.cluster.name, "node_api_config": dict(api.settings.api)}
     return envelope.list_result([item], None, result_texts("configurations", "were returned"))
 
@@ -202,8 +202,8 @@ async def version_check(call: Call, api: Api) -> Answer:
 
 async def restart_own(call: Call, api: Api) -> Answer:
     """Restart this node after the answer is sent."""
-    call.rights.demand("manager:read")
-    call.rights.demand("manager:restart")
+    call.rights.require("manager:read")
+    call.rights.require("manager:restart")
     await api.cluster.note("restart asked", api.cluster.name, call.who)
     await api.cluster.ask(api.cluster.name, RestartManager())
     return envelope.list_result([api.cluster.name], None, result_texts("nodes", "were told to restart"))
@@ -213,8 +213,8 @@ def reload_own() -> Handler:
     """An operation that loads changed rules and configuration on this node."""
 
     async def answer(call: Call, api: Api) -> Answer:
-        call.rights.demand("manager:read")
-        call.rights.demand("manager:restart")
+        call.rights.require("manager:read")
+        call.rights.require("manager:restart")
         texts = result_texts("nodes", "were reloaded")
         found = await api.cluster.ask(api.cluster.name, ReloadManager())
         return envelope.list_result([reload_item(api.cluster.name, found.items)], None, texts)
@@ -228,13 +228,13 @@ def reload_item(name: str, lines: Sequence[Any]) -> Answer:
 
 async def liveness(call: Call, api: Api) -> dict[str, Any]:
     """Answer a liveness check: a node that answers needs no restart."""
-    call.rights.demand("manager:read")
+    call.rights.require("manager:read")
     return envelope.data_result({"status": "ok"})
 
 
 async def readiness(call: Call, api: Api) -> dict[str, Any]:
     """Answer a readiness check of a load balancer. Error 503 gives the reasons why the node takes no agents."""
-    call.rights.demand("manager:read")
+    call.rights.require("manager:read")
     reasons = (await api.cluster.ask(api.cluster.name, ShowReadiness())).reasons
     if reasons:
         raise ApiError(503, f"the node takes no agents: {'; '.join(reasons)}", title="Service Unavailable")

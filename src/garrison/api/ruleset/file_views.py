@@ -14,7 +14,7 @@ from garrison.api.ports import Api
 from garrison.api.ruleset import items
 from garrison.api.ruleset.items import RulesetFile
 from garrison.api.ruleset.views import LISTS, Answer, FileFamily
-from garrison.core.errors import FabricError, GarrisonError
+from garrison.core.errors import CoordinationError, GarrisonError
 from garrison.filesync.precondition import CHANGED
 
 
@@ -36,7 +36,7 @@ def file_reader(family: FileFamily) -> Handler:
 
     async def get(call: Call, api: Api) -> Answer | ApiReply:
         name = call["filename"]
-        call.rights.demand(f"{family.kind}:read", family.facts(name))
+        call.rights.require(f"{family.kind}:read", family.facts(name))
         file = await _file(call, api, family, _folder(call))
         texts = result_texts("files", "were returned")
         if file is None:
@@ -93,7 +93,7 @@ def file_uploader(family: FileFamily) -> Handler:
     """
 
     async def put(call: Call, api: Api) -> Answer:
-        call.rights.demand(f"{family.kind}:update")
+        call.rights.require(f"{family.kind}:update")
         folder = _folder(call) or f"etc/{family.kind}"
         path, texts, failures = (
             f"{folder}/{call['filename']}",
@@ -116,7 +116,7 @@ async def _change_file(
 ) -> Answer:
     try:
         await change()
-    except FabricError:
+    except CoordinationError:
         raise
     except GarrisonError as error:
         found, failures = translated(error), Failures()
@@ -132,7 +132,7 @@ def file_deleter(family: FileFamily) -> Handler:
 
     async def delete(call: Call, api: Api) -> Answer:
         name = call["filename"]
-        call.rights.demand(f"{family.kind}:delete", family.facts(name))
+        call.rights.require(f"{family.kind}:delete", family.facts(name))
         folder = _folder(call) or f"etc/{family.kind}"
         path, texts, failures = f"{folder}/{name}", result_texts("files", "were deleted"), Failures()
         code = _folder_fault(api, family, folder)

@@ -13,7 +13,7 @@ from garrison.api.http.parameters import BodyMember, Parameter, file_content
 from garrison.api.http.routes import Body, Call, Route, route
 from garrison.api.ports import Api
 from garrison.core.errors import Refused, RuleError
-from garrison.core.rpc import A, Question, plain
+from garrison.core.rpc import A, Request, plain
 from garrison.history.rehearsal.indicators import read_indicators
 from garrison.history.rehearsal.orders import (
     MAX_INDICATORS,
@@ -27,7 +27,7 @@ from garrison.history.rehearsal.period import ReplayPeriod
 from garrison.history.rehearsal.rpc import (
     UNKNOWN_JOB,
     ListJobs,
-    SendRequestPiece,
+    SendRequestChunk,
     ShowJob,
     StartJob,
     pieces_of,
@@ -86,7 +86,7 @@ def job_routes() -> list[Route]:
 
 
 def _rehearsal(call: Call) -> RehearsalTask:
-    call.rights.demand("logtest:run")
+    call.rights.require("logtest:run")
     files = call.body["files"]
     if not all(text is None or isinstance(text, str) for text in files.values()):
         raise ValueError("files: each path needs the file's text, or null to remove the file")
@@ -94,7 +94,7 @@ def _rehearsal(call: Call) -> RehearsalTask:
         files={path: None if text is None else file_content(text) for path, text in files.items()}
     )
     for path in task.files:
-        call.rights.demand_somewhere(f"{path.split('/')[1]}:update")
+        call.rights.require_on_any_resource(f"{path.split('/')[1]}:update")
     return task
 
 
@@ -103,7 +103,7 @@ def _hunt(call: Call) -> HuntTask:
 
 
 async def _start(make_task: Callable[[Call], JobTask], since: str, call: Call, api: Api) -> dict[str, Any]:
-    _demand_all(call)
+    _require_all(call)
     body = call.body
     try:
         until = min(call.at.timestamp(), moment_of(body.get("until", ""), "until", call.at))
@@ -117,7 +117,7 @@ async def _start(make_task: Callable[[Call], JobTask], since: str, call: Call, a
     except (ValueError, RuleError, Refused) as error:
         raise failure(1307, str(error).partition("\n")[0]) from error
     for piece in pieces:
-        await _ask(call, api, SendRequestPiece(piece))
+        await _ask(call, api, SendRequestChunk(piece))
     return envelope.data_result(plain(await _ask(call, api, StartJob(pieces[0].upload))))
 
 
@@ -133,20 +133,20 @@ async def _stop(call: Call, api: Api) -> dict[str, Any]:
     """Stop a job. Only a caller who may change rules may stop the job of somebody else."""
     jobs = await _ask(call, api, ListJobs())
     if any(each.id == call["job"] and each.started_by != call.who for each in jobs):
-        call.rights.demand_somewhere("rules:update")
+        call.rights.require_on_any_resource("rules:update")
     return await _show(call, api, stop=True)
 
 
-def _demand_all(call: Call) -> None:
+def _require_all(call: Call) -> None:
     """Error 4000 unless the caller may read all agents and rules, because a report may show any of them."""
     for action, kind in (("agent:read", "agent:id"), ("rules:read", "rule:file")):
         if not call.rights.allows_all(action, kind):
             raise failure(4000, f"jobs over the history need {action} without a restriction")
 
 
-async def _ask(call: Call, api: Api, question: Question[A]) -> A:
-    _demand_all(call)
+async def _ask(call: Call, api: Api, request: Request[A]) -> A:
+    _require_all(call)
     try:
-        return await api.cluster.do(question, call.who)
+        return await api.cluster.do(request, call.who)
     except Refused as error:
         raise failure(1307, error.message, status=404 if error.code == UNKNOWN_JOB else 400) from error

@@ -52,7 +52,7 @@ def explained_result(data: Mapping[str, Any]) -> Item:
 
 async def run_logtest(call: Call, api: Api, parameters: Item) -> Answer:
     """The log test's answer for one log."""
-    call.rights.demand("logtest:run")
+    call.rights.require("logtest:run")
     found = await _asked_logtest(api, RunLogTest("log_processing", parameters))
     return {"error": 0, "data": logtest_data(found)}
 
@@ -69,7 +69,7 @@ def logtest_data(reply: Mapping[str, Any]) -> Item:
 
 async def end_logtest(call: Call, api: Api) -> Answer:
     """End a session of the log test. `codemsg` -1 means that it had ended before."""
-    call.rights.demand("logtest:run")
+    call.rights.require("logtest:run")
     found = await _asked_logtest(api, RunLogTest("remove_session", {"token": call["token"]}))
     if found.get("error"):
         raise failure(7000, str(found.get("message", "")))

@@ -13,7 +13,7 @@ from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.api.ruleset.items import malformed_line
 from garrison.api.ruleset.logtest_views import explained_result, logtest_data, logtest_parameters
-from garrison.core.errors import Fault
+from garrison.core.errors import Diagnostic
 
 RIGHTS = {
     "agent.conf": "group:update_config",
@@ -33,7 +33,7 @@ MAX_TRIED = 100
 async def validate(call: Call, api: Api) -> dict[str, Any]:
     """Every fault and warning of the file with its position."""
     kind = call["kind"]
-    call.rights.demand_somewhere(RIGHTS[kind])
+    call.rights.require_on_any_resource(RIGHTS[kind])
     name = call["file"] or (
         "agent.conf" if kind == "agent.conf" else "list" if kind == "list" else f"new_{kind}.xml"
     )
@@ -45,8 +45,8 @@ async def try_draft(call: Call, api: Api) -> dict[str, Any]:
     """The log test's results with this content of a rule file, and the file's faults. Nothing is saved."""
     body = call.body
     kind, name, logs = body["kind"], body.get("file") or f"new_{body['kind']}.xml", body["logs"]
-    call.rights.demand("logtest:run")
-    call.rights.demand_somewhere(RIGHTS[kind])
+    call.rights.require("logtest:run")
+    call.rights.require_on_any_resource(RIGHTS[kind])
     asked = [logtest_parameters(body, log) for log in logs]
     content = file_content(body["text"])
     faults, replies = await api.cluster.try_with(_path(kind, name), content, asked)
@@ -55,7 +55,7 @@ async def try_draft(call: Call, api: Api) -> dict[str, Any]:
     )
 
 
-def _fault_list(faults: Sequence[Fault]) -> dict[str, Any]:
+def _fault_list(faults: Sequence[Diagnostic]) -> dict[str, Any]:
     return {"faults": [_item(each) for each in faults[:MAX_SHOWN]], "count": len(faults)}
 
 
@@ -65,14 +65,14 @@ def _path(kind: str, name: str) -> str:
     return f"etc/{kind}/{name}"
 
 
-async def _faults(api: Api, kind: str, name: str, content: bytes) -> Sequence[Fault]:
+async def _faults(api: Api, kind: str, name: str, content: bytes) -> Sequence[Diagnostic]:
     if kind == "agent.conf":
         return (await api.thread_pool(lambda: agent_conf_faults(content, name, api)))[1]
     if kind == "list":
         line = malformed_line(content)
         return (
             [
-                Fault(
+                Diagnostic(
                     path=name,
                     line=line,
                     found="a line that is not an entry",
@@ -85,7 +85,7 @@ async def _faults(api: Api, kind: str, name: str, content: bytes) -> Sequence[Fa
     return await api.cluster.faults_with(_path(kind, name), content)
 
 
-def _item(fault: Fault) -> dict[str, Any]:
+def _item(fault: Diagnostic) -> dict[str, Any]:
     return {
         "file": fault.path,
         "line": fault.line,

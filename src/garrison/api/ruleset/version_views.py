@@ -51,11 +51,11 @@ def _permitted_path(call: Call, *, is_change: bool) -> str:
     path: str = call["file"]
     kind, parts = kind_of(path), path.split("/")
     if kind == "groups" and len(parts) > 3:
-        call.rights.demand("group:update_config" if is_change else "group:read", {"group:id": (parts[2],)})
+        call.rights.require("group:update_config" if is_change else "group:read", {"group:id": (parts[2],)})
         return path
     if kind not in RESOURCES:  # a secret, or a file that each node generates for the groups
         raise failure(1006, f"'{path[:100]}' is not a file with versions")
     if is_change:
-        call.rights.demand(f"{kind}:update")
-    call.rights.demand(f"{kind}:{'delete' if is_change else 'read'}", {RESOURCES[kind]: (parts[-1],)})
+        call.rights.require(f"{kind}:update")
+    call.rights.require(f"{kind}:{'delete' if is_change else 'read'}", {RESOURCES[kind]: (parts[-1],)})
     return path

@@ -84,7 +84,7 @@ SHAPE_OF_NAMES = shape_of(["name"])
 async def _visible(call: Call, api: Api, family: FileFamily) -> Sequence[Item]:
     """The items in the files that the caller may read; error 4000 when the caller may read none."""
     action = f"{family.kind}:read"
-    call.rights.demand_somewhere(action)
+    call.rights.require_on_any_resource(action)
     found = await api.ruleset.items(family.kind)
     return call.rights.visible(action, found, lambda item: family.facts(item["filename"]))
 
@@ -149,7 +149,7 @@ def _filtered_rules(call: Call, seen: Sequence[Item]) -> Answer:
 
 async def sigma_rules(call: Call, api: Api) -> Answer:
     """List the Sigma rules in the sets that the caller may read."""
-    call.rights.demand_somewhere("rules:read")
+    call.rights.require_on_any_resource("rules:read")
     wanted = set(map(int, call["rule_ids"]))
     found = [item for item in await api.ruleset.sigma_rules() if not wanted or item["id"] in wanted]
     seen = call.rights.visible("rules:read", found, lambda item: RULES.facts(item["filename"]))

@@ -128,7 +128,7 @@ def _dependents(security: Security, kind: Kind, numbers: set[int]) -> dict[str, 
 
 def add_role(security: Security, name: str) -> tuple[Security, int]:
     """Add a role. Error 4005 when the name is taken."""
-    _demand_free(security.roles.values(), name, None, 4005)
+    _require_free(security.roles.values(), name, None, 4005)
     number, highest = _next(security, "roles")
     return replace(
         with_item(security, "roles", number, SecurityRole(id=number, name=name)), highest=highest
@@ -137,11 +137,11 @@ def add_role(security: Security, name: str) -> tuple[Security, int]:
 
 def rename_role(security: Security, number: int, name: str) -> Security:
     """Rename a role. Error 4005 when the name is taken."""
-    _demand_free(security.roles.values(), name, number, 4005)
+    _require_free(security.roles.values(), name, number, 4005)
     return with_item(security, "roles", number, replace(security.roles[number], name=name))
 
 
-def _demand_free(things: Iterable[Any], name: str, own: int | None, code: int) -> None:
+def _require_free(things: Iterable[Any], name: str, own: int | None, code: int) -> None:
     if any(each.name == name and each.id != own for each in things):
         raise failure(code, f"the name {name} is taken")
 
@@ -186,14 +186,14 @@ def _with_plain_type(resource: str) -> str:
 def add_policy(security: Security, name: str, content: dict[str, Any]) -> tuple[Security, int]:
     """Add a policy. Errors 4006, and 4009 when the name or the content is taken."""
     actions, resources, effect = read_policy(content)
-    _demand_free(security.policies.values(), name, None, 4009)
-    _demand_new_content(security, actions, resources, effect, None, 4009)
+    _require_free(security.policies.values(), name, None, 4009)
+    _require_new_content(security, actions, resources, effect, None, 4009)
     number, highest = _next(security, "policies")
     policy = Policy(id=number, name=name, actions=actions, resources=resources, effect=effect)
     return replace(with_item(security, "policies", number, policy), highest=highest), number
 
 
-def _demand_new_content(
+def _require_new_content(
     security: Security,
     actions: Sequence[str],
     resources: Sequence[str],
@@ -213,11 +213,11 @@ def change_policy(
     """Change a policy. Errors 4006, 4013."""
     policy = security.policies[number]
     if name is not None:
-        _demand_free(security.policies.values(), name, number, 4013)
+        _require_free(security.policies.values(), name, number, 4013)
         policy = replace(policy, name=name)
     if content is not None:
         actions, resources, effect = read_policy(content)
-        _demand_new_content(security, actions, resources, effect, number, 4013)
+        _require_new_content(security, actions, resources, effect, number, 4013)
         policy = replace(policy, actions=actions, resources=resources, effect=effect)
     holders = _dependents(security, "policies", {number})
     return _end_tokens_of(with_item(security, "policies", number, policy), holders)
@@ -225,8 +225,8 @@ def change_policy(
 
 def add_rule(security: Security, name: str, rule: dict[str, Any]) -> tuple[Security, int]:
     """Add a security rule. Errors 4003, and 4005 when the name or the content is taken."""
-    _demand_rule(security, rule, None)
-    _demand_free(security.rules.values(), name, None, 4005)
+    _require_rule(security, rule, None)
+    _require_free(security.rules.values(), name, None, 4005)
     number, highest = _next(security, "rules")
     return replace(
         with_item(security, "rules", number, SecurityRule(id=number, name=name, rule=rule)), highest=highest
@@ -237,17 +237,17 @@ def change_rule(security: Security, number: int, name: str | None, rule: dict[st
     """Change a security rule. Errors 4003, 4005."""
     changed = security.rules[number]
     if name is not None:
-        _demand_free(security.rules.values(), name, number, 4005)
+        _require_free(security.rules.values(), name, number, 4005)
         changed = replace(changed, name=name)
     if rule is not None:
-        _demand_rule(security, rule, number)
+        _require_rule(security, rule, number)
         changed = replace(changed, rule=rule)
     return _end_tokens_of(
         with_item(security, "rules", number, changed), _dependents(security, "rules", {number})
     )
 
 
-def _demand_rule(security: Security, rule: dict[str, Any], own: int | None) -> None:
+def _require_rule(security: Security, rule: dict[str, Any], own: int | None) -> None:
     if not context.is_rule(rule):
         raise failure(
             4003, "a rule must be one of AND, OR, NOT, FIND, FIND$, MATCH, MATCH$ with its arguments"

@@ -20,19 +20,19 @@ OWN = "/x/"
 UNKNOWN_NODE = "unknown-node"
 
 
-def demand_declared(call: Call, api: Api, route: Route) -> None:
+def require_declared_rights(call: Call, api: Api, route: Route) -> None:
     """Error 4000 unless the caller has the rights that the route declares."""
     named = {each.name for each in route.path_values}
     for action in route.actions:
         kinds = ACTIONS[action][1]
         things = [kind for kind in kinds if _parameter_of(kind) in named]
         if kinds == NONE:
-            call.rights.demand(action)
+            call.rights.require(action)
         elif route.path.startswith(OWN):
-            call.rights.demand_somewhere(action)
+            call.rights.require_on_any_resource(action)
         for kind in things:
             thing = call[_parameter_of(kind)]
-            call.rights.demand(action, facts_of(api, thing) if kind == "agent:id" else {kind: (thing,)})
+            call.rights.require(action, facts_of(api, thing) if kind == "agent:id" else {kind: (thing,)})
 
 
 def _parameter_of(kind: str) -> str:

@@ -31,7 +31,7 @@ async def _change_links(
     action = "security:delete" if is_removal else "security:update"
     name, given = ITEMS[kind][0].replace(":", "_"), call[ids_name(to)]
     number, texts = int(call[name]), result_texts("links", "were removed" if is_removal else "were made")
-    call.rights.demand(action, {ITEMS[kind][0]: [str(number)]})
+    call.rights.require(action, {ITEMS[kind][0]: [str(number)]})
 
     def make(security: Security) -> tuple[Security, tuple[list[Answer], Failures, int]]:
         failures = Failures(are_numbers=True)

@@ -111,12 +111,12 @@ class Rights:
         things = [kind for kind in kinds if not kind.endswith(":group")]
         return self._default and not all(any(each.covers(kind) for each in statements) for kind in things)
 
-    def demand(self, action: str, facts: Facts = NOTHING) -> None:
+    def require(self, action: str, facts: Facts = NOTHING) -> None:
         """Error 4000 unless the action is allowed on that resource."""
         if not self.allows(action, facts):
             raise failure(4000, f"you may not {action} this")
 
-    def demand_somewhere(self, action: str) -> None:
+    def require_on_any_resource(self, action: str) -> None:
         """Error 4000 when the action is allowed on no resource at all."""
         if not self.allows_any(action):
             raise failure(4000, f"you may not {action} anything")

@@ -59,10 +59,10 @@ from garrison.coordination.table_id import (
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import (
+    ClusterDataLost,
+    ClusterUnavailable,
     Conflict,
-    EngineAway,
-    EngineLost,
-    FabricError,
+    CoordinationError,
     KeyTaken,
     PeerError,
     Refused,
@@ -166,7 +166,7 @@ class SecurityStore:
             for name in (KEYS, DOCUMENT):
                 if (entry := await bucket.get(name)) is not None:
                     self._accept(entry)
-        except FabricError:
+        except CoordinationError:
             return False
         return True
 
@@ -176,7 +176,7 @@ class SecurityStore:
         """Apply `make` to the present data and return its result after the new data is stored.
 
         `make` runs again when another change came first. The call waits briefly while the engine elects a leader, and
-        then raises `EngineAway`.
+        then raises `ClusterUnavailable`.
         """
         until = self._clock.monotonic() + CHANGE_WITHIN_S
         mark = self._entropy.bytes(8).hex()
@@ -186,12 +186,12 @@ class SecurityStore:
             try:
                 bucket = await self._bucket()
                 if not await self._is_ours(bucket):
-                    raise EngineLost(self.alarm())
+                    raise ClusterDataLost(self.alarm())
                 if self._newer is not None:  # the recovery would undo the change
-                    raise EngineLost(_OUTDATED)
+                    raise ClusterDataLost(_OUTDATED)
                 entry = await bucket.get(DOCUMENT)
                 if entry is None:
-                    raise EngineAway("the security configuration has not been made yet")
+                    raise ClusterUnavailable("the security configuration has not been made yet")
                 before = decode_security(entry.value)
                 if is_tried and before.change == mark:
                     self._accept(entry)
@@ -206,9 +206,9 @@ class SecurityStore:
                 return outcome
             except WrongRevision:
                 continue
-            except EngineLost:
+            except ClusterDataLost:
                 raise
-            except EngineAway:
+            except ClusterUnavailable:
                 if self._clock.monotonic() >= until:
                     raise
                 await self._clock.sleep(RETRY_S)
@@ -246,7 +246,7 @@ class SecurityStore:
             await self.ready.wait()
             try:
                 outcome = await self.import_saved(is_tried=False, is_replacing=False)
-            except FabricError as error:
+            except CoordinationError as error:
                 log.warning("The users of the backup are not restored yet: %s", error)
                 await pause(self._clock, CHANGE_WITHIN_S, stop)
                 continue
@@ -354,7 +354,7 @@ class SecurityStore:
         """Write this node's users, roles and key to the engine, so that all other nodes take them."""
         bucket, entry = await self._bucket(), await (await self._bucket()).get(KEYS)
         if self._current is None or self._keys is None:
-            raise EngineAway("this node has no users to restore")
+            raise ClusterUnavailable("this node has no users to restore")
         table = TableId()
         if entry is not None:
             await self._replace(bucket, _digest(entry.value))
@@ -419,7 +419,7 @@ class SecurityStore:
                 try:
                     await self._make()
                     return
-                except FabricError as error:
+                except CoordinationError as error:
                     log.debug("the first security data was not created yet: %s", error)
             await pause(self._clock, 0.5, stop)
 

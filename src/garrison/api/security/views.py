@@ -111,7 +111,7 @@ async def change_user(call: Call, api: Api) -> Answer:
     A log-in with an authorization context does not count as its user, because it may have fewer rights.
     """
     number, texts = int(call["user_id"]), result_texts("users", "were changed")
-    call.rights.demand("security:update", {"user:id": [str(number)]})
+    call.rights.require("security:update", {"user:id": [str(number)]})
     password = call.body.get("password")
     if password is None:
         raise failure(4001)
@@ -255,7 +255,7 @@ async def _change_permitted(
     call: Call, api: Api, kind: Kind, name: str, change: Callable[[Security, int], Security]
 ) -> Answer:
     number, texts = int(call[name]), result_texts(kind, "were changed")
-    call.rights.demand("security:update", {ITEMS[kind][0]: [str(number)]})
+    call.rights.require("security:update", {ITEMS[kind][0]: [str(number)]})
     if is_reserved(number) and number in getattr(api.accounts.store.security(), kind):
         failures = Failures(are_numbers=True)
         failures.add(str(number), security_change.RESERVED[kind])

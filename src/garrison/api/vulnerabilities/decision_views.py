@@ -15,7 +15,7 @@ from garrison.api.http.listing import list_page, shape_of
 from garrison.api.http.parameters import BodyMember, Parameter, list_options, listing
 from garrison.api.http.routes import JSON, Body, Call, Route, route
 from garrison.api.ports import Api
-from garrison.api.vulnerabilities.views import CVE_ID, READ, ROOT, ask_here, named
+from garrison.api.vulnerabilities.views import CVE_ID, READ, ROOT, call_local_node, named
 from garrison.core.batches import batched
 from garrison.core.errors import PeerError
 from garrison.core.rpc import Document, convert
@@ -70,8 +70,8 @@ def _may_decide(call: Call, api: Api, decision: FindingDecision) -> bool:
 
 
 def _demand(call: Call, api: Api, decisions: Sequence[FindingDecision]) -> None:
-    call.rights.demand(_CHANGE)
-    call.rights.demand_somewhere(READ)
+    call.rights.require(_CHANGE)
+    call.rights.require_on_any_resource(READ)
     if not all(_may_decide(call, api, each) for each in decisions):
         raise failure(
             4000, f"a decision needs {READ} on its agent, or on all agents for a group or the fleet"
@@ -79,10 +79,10 @@ def _demand(call: Call, api: Api, decisions: Sequence[FindingDecision]) -> None:
 
 
 async def _visible(call: Call, api: Api) -> list[FindingDecision]:
-    call.rights.demand_somewhere(READ)
+    call.rights.require_on_any_resource(READ)
     return [
         each
-        for each in await ask_here(api, ListDecisions())
+        for each in await call_local_node(api, ListDecisions())
         if each.scope == "fleet"
         or _may_decide(call, api, each)
         or (each.group and call.rights.allows(READ, {"agent:group": (each.group,)}))

@@ -11,7 +11,14 @@ from garrison.api.http.listing import list_page, shape_of
 from garrison.api.http.parameters import LIMIT, Parameter, list_options, listing
 from garrison.api.http.routes import Call, Route, route
 from garrison.api.ports import Api
-from garrison.api.vulnerabilities.views import READ, RETURNED, WORDS, all_findings, ask_here, host_filter
+from garrison.api.vulnerabilities.views import (
+    READ,
+    RETURNED,
+    WORDS,
+    all_findings,
+    call_local_node,
+    host_filter,
+)
 from garrison.core.rpc import Document
 from garrison.vulnerabilities.exports import former_item
 from garrison.vulnerabilities.rpc import ListExposedHosts, ShowExposure, ShowFeed
@@ -72,8 +79,8 @@ async def _summary(call: Call, api: Api) -> Document:
 
 async def _last_scan(call: Call, api: Api) -> Document:
     """A new feed counts as a full scan, and a change of the inventory as a partial one."""
-    hosts = await ask_here(api, ListExposedHosts(host_filter(call, api)))
-    imported = (await ask_here(api, ShowFeed())).imported
+    hosts = await call_local_node(api, ListExposedHosts(host_filter(call, api)))
+    imported = (await call_local_node(api, ShowFeed())).imported
     times = (
         (imported, max(imported, hosts.items[0].inventory_changed))
         if imported and hosts.items
@@ -86,6 +93,6 @@ async def _last_scan(call: Call, api: Api) -> Document:
 
 async def _scan(call: Call, api: Api) -> Document:
     """Every read judges the hosts that changed, so this only makes this node's next read faster."""
-    call.rights.demand_somewhere(READ)
-    await ask_here(api, ShowExposure())
+    call.rights.require_on_any_resource(READ)
+    await call_local_node(api, ShowExposure())
     return envelope.list_result([api.cluster.name], None, result_texts("nodes", "have judged all hosts"))

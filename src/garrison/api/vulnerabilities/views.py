@@ -17,7 +17,7 @@ from garrison.api.http.errors import failure
 from garrison.api.http.parameters import Parameter, flag
 from garrison.api.http.routes import Call, Route, route
 from garrison.api.ports import Api
-from garrison.core.rpc import A, Document, Question, encode, plain
+from garrison.core.rpc import A, Document, Request, encode, plain
 from garrison.hosts.schema import agent_number
 from garrison.vulnerabilities import exports
 from garrison.vulnerabilities.feeds.model import CVE
@@ -26,7 +26,7 @@ from garrison.vulnerabilities.rpc import (
     MAX_TREND_DAYS,
     ExplainCve,
     FindingFilter,
-    FindingQuestion,
+    FindingQuery,
     ListCves,
     ListExposedHosts,
     ListFindings,
@@ -109,9 +109,9 @@ def finding_routes() -> list[Route]:
     ]
 
 
-async def ask_here(api: Api, question: Question[A]) -> A:
+async def call_local_node(api: Api, request: Request[A]) -> A:
     """Return this node's answer."""
-    return await api.cluster.ask(api.cluster.name, question)
+    return await api.cluster.ask(api.cluster.name, request)
 
 
 def named(api: Api, item: object) -> Document:
@@ -130,7 +130,7 @@ def host_filter(call: Call, api: Api) -> FindingFilter:
 
 async def all_findings(api: Api, wanted: FindingFilter) -> list[HostFinding]:
     """Return all findings of one host."""
-    return (await ask_here(api, ListFindings(wanted))).items
+    return (await call_local_node(api, ListFindings(wanted))).items
 
 
 def _with_values(wanted: FindingFilter, call: Call) -> FindingFilter:
@@ -143,7 +143,7 @@ def _with_values(wanted: FindingFilter, call: Call) -> FindingFilter:
 
 
 def _fleet_filter(call: Call, api: Api, failures: Failures) -> FindingFilter:
-    call.rights.demand_somewhere(READ)
+    call.rights.require_on_any_resource(READ)
     group, agents = call["group"], None
     sees_all = call.rights.allows_all(READ, "agent:id")
     if group and sees_all and not api.groups.group_exists(group):  # a typo must not look like a clean group
@@ -154,30 +154,30 @@ def _fleet_filter(call: Call, api: Api, failures: Failures) -> FindingFilter:
     return _with_values(FindingFilter(agents=agents), call)
 
 
-async def _list(kind: type[FindingQuestion[ReportPage[Any]]], call: Call, api: Api) -> Document:
+async def _list(kind: type[FindingQuery[ReportPage[Any]]], call: Call, api: Api) -> Document:
     failures = Failures()
-    page = await ask_here(api, kind(await api.thread_pool(lambda: _fleet_filter(call, api, failures))))
+    page = await call_local_node(api, kind(await api.thread_pool(lambda: _fleet_filter(call, api, failures))))
     answer = envelope.list_result([named(api, each) for each in page.items], failures, RETURNED, page.total)
     answer["data"]["feed_built"] = plain(page.feed_built)
     return answer
 
 
-async def _count(kind: type[FindingQuestion[Any]], call: Call, api: Api) -> Document:
+async def _count(kind: type[FindingQuery[Any]], call: Call, api: Api) -> Document:
     failures = Failures()
     wanted = await api.thread_pool(lambda: _fleet_filter(call, api, failures))
     if failures:
         raise failure(failures.items()[-1]["error"]["code"])
-    return envelope.data_result(plain(await ask_here(api, kind(wanted))))
+    return envelope.data_result(plain(await call_local_node(api, kind(wanted))))
 
 
 async def _feeds(call: Call, api: Api) -> Document:
-    call.rights.demand_somewhere(READ)
-    return envelope.data_result(plain(await ask_here(api, ShowFeed())))
+    call.rights.require_on_any_resource(READ)
+    return envelope.data_result(plain(await call_local_node(api, ShowFeed())))
 
 
 async def _explain(call: Call, api: Api) -> Document:
     return envelope.data_result(
-        named(api, await ask_here(api, ExplainCve(_with_values(host_filter(call, api), call))))
+        named(api, await call_local_node(api, ExplainCve(_with_values(host_filter(call, api), call))))
     )
 
 
@@ -185,7 +185,7 @@ async def _export(call: Call, api: Api) -> ApiReply:
     agent = required_row(call, api, READ, call["agent_id"]).agent
     wanted = _with_values(FindingFilter(agents=[agent_number(agent.id)], state="all"), call)
     if not (
-        exposures := (await ask_here(api, ListExposedHosts(wanted))).items
+        exposures := (await call_local_node(api, ListExposedHosts(wanted))).items
     ):  # no file may look like a clean host
         raise failure(
             1307, f"agent {agent.id} cannot be judged: there is no feed, or no inventory for that time"

@@ -21,10 +21,10 @@ from garrison.cluster.rpc.status import ListChanges
 from garrison.config.home import Home
 from garrison.core.errors import Refused, StoreError
 from garrison.core.log import printable
-from garrison.core.rpc import Question, plain
+from garrison.core.rpc import Request, plain
 from garrison.filesync.local_store import LocalStore
 
-_HISTORY: dict[str, Question[Any]] = {
+_HISTORY: dict[str, Request[Any]] = {
     "pushed": ListConfigVersions(),
     "changes": ListChanges(),
     "terms": ListTerms(),

@@ -17,7 +17,7 @@ from garrison.cluster.rpc.nodes import ShowRole
 from garrison.cluster.rpc.recovery import ImportAgents
 from garrison.config.home import Home
 from garrison.config.reader import load_manager
-from garrison.core.errors import Fault, Refused, StoreError
+from garrison.core.errors import Diagnostic, Refused, StoreError
 from garrison.core.files import write_atomic
 from garrison.enrollment.password_store import is_made_password
 from garrison.filesync.group_store import AR_CONF
@@ -185,7 +185,7 @@ def take_agents(root: Path, takeover: Takeover, done: TakeoverReport, *, is_trie
     done.left += _summary_lines(report.faults, report.fault_count)
 
 
-def _summary_lines(faults: Iterable[Fault], count: int) -> list[str]:
+def _summary_lines(faults: Iterable[Diagnostic], count: int) -> list[str]:
     lines = [
         f"client.keys{':' * bool(each.line)}{each.line or ''}: {each.found}; {each.expected}"
         for each in faults

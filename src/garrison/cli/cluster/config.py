@@ -20,7 +20,7 @@ from garrison.cluster.rpc.configuration import (
 )
 from garrison.config.pushed import MAX_BYTES, SECTIONS
 from garrison.core.log import printable
-from garrison.core.rpc import Question
+from garrison.core.rpc import Request
 
 PUSH_TIMEOUT_S = 90.0
 """Every node checks the configuration before the answer."""
@@ -103,8 +103,8 @@ def _rollback(options: argparse.Namespace) -> int:
     return _change(options, RollBackConfig(options.version, options.message))
 
 
-def _change(options: argparse.Namespace, question: Question[PushOutcome], *, is_dry_run: bool = False) -> int:
-    answer = find_target(options).ask(question, timeout_s=PUSH_TIMEOUT_S)
+def _change(options: argparse.Namespace, request: Request[PushOutcome], *, is_dry_run: bool = False) -> int:
+    answer = find_target(options).ask(request, timeout_s=PUSH_TIMEOUT_S)
     if is_dry_run and answer.changed:
         print("Every node accepts it.")
     elif answer.changed:

@@ -27,7 +27,7 @@ from garrison.cli.target.client import LocalTarget
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import add_json_option, print_error, print_table
 from garrison.cluster.control.client import ask, print_json
-from garrison.core.errors import FabricError, GarrisonError, Refused
+from garrison.core.errors import CoordinationError, GarrisonError, Refused
 from garrison.core.log import printable
 from garrison.core.rpc import convert
 from garrison.history.search.cluster_client import ClusterSearch
@@ -66,7 +66,7 @@ class _SocketPort:
             return result_of(await asyncio.to_thread(ask, self._home, question, timeout_s=REPLY_WITHIN_S))
         except Refused as error:
             if error.code in NO_ANSWER:
-                raise FabricError(error.message) from error
+                raise CoordinationError(error.message) from error
             raise
 
 

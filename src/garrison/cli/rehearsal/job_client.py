@@ -23,7 +23,7 @@ from garrison.core.errors import GarrisonError
 from garrison.history.rehearsal.hunt import HuntResult
 from garrison.history.rehearsal.orders import JobHeader, JobRequest
 from garrison.history.rehearsal.period import DAY_S, MAX_SAMPLES, ReplayPeriod
-from garrison.history.rehearsal.rpc import JobStatus, SendRequestPiece, ShowJob, StartJob, pieces_of
+from garrison.history.rehearsal.rpc import JobStatus, SendRequestChunk, ShowJob, StartJob, pieces_of
 from garrison.history.rehearsal.silence import SilenceResult
 
 NO_FINDING, FINDING, NO_ANSWER = 0, 1, 2
@@ -95,7 +95,7 @@ def _start(target: CommandTarget, request: JobRequest) -> JobHeader:
         return start_job(target, request)
     pieces = pieces_of(request)
     for piece in pieces:
-        target.ask(SendRequestPiece(piece))
+        target.ask(SendRequestChunk(piece))
     return target.ask(StartJob(pieces[0].upload), timeout_s=ANSWER_WITHIN_S)
 
 

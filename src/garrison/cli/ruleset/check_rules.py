@@ -14,7 +14,7 @@ from garrison.cli.fault_text import source_lines, with_source_line
 from garrison.cluster.control.client import find_home
 from garrison.config.model import ManagerConfig
 from garrison.config.reader import load_manager
-from garrison.core.errors import ConfigError, Fault, RuleError
+from garrison.core.errors import ConfigError, Diagnostic, RuleError
 from garrison.pipeline.gaps import output_problems, response_problems
 from garrison.ruleset import FOLDER
 
@@ -66,7 +66,9 @@ def run(arguments: argparse.Namespace) -> int:
     return int(bool(program.left_out or idle or silent))
 
 
-def _print_faults(faults: Sequence[Fault], source: Source, is_quiet: bool, rules: int | None = None) -> str:
+def _print_faults(
+    faults: Sequence[Diagnostic], source: Source, is_quiet: bool, rules: int | None = None
+) -> str:
     """Print the faults, and return their sum. `rules` is the number of loaded rules; None if the ruleset is broken."""
     texts = source_lines(source)
     for fault in faults:

@@ -23,7 +23,7 @@ from garrison.config.parse import kind_of, parse_agent, parse_manager
 from garrison.config.reader import load_agent, load_kind, load_manager, load_text
 from garrison.config.sections.reading import unrepaired
 from garrison.config.xml import decode_xml
-from garrison.core.errors import ConfigError, Fault
+from garrison.core.errors import ConfigError, Diagnostic
 
 
 @dataclass(slots=True)
@@ -32,7 +32,7 @@ class CheckReport:
 
     files: int = 0
     options: int = 0
-    faults: list[Fault] = field(default_factory=list)
+    faults: list[Diagnostic] = field(default_factory=list)
 
     def add(self, other: CheckReport) -> None:
         """Add the counts and faults of `other`."""
@@ -93,16 +93,16 @@ def check_home(home: Home) -> CheckReport:
     return report
 
 
-def _risks(config: ManagerConfig | AgentConfig, path: str) -> list[Fault]:
+def _risks(config: ManagerConfig | AgentConfig, path: str) -> list[Diagnostic]:
     """Return warnings about valid settings that let strangers into the cluster."""
     if not isinstance(config, ManagerConfig) or not config.auth.is_open:
         return []
     found = f"anybody who reaches port {config.auth.port} can enroll an agent"
     expected = "<use_password>yes</use_password> in <auth>, or a network that only your hosts reach"
-    return [Fault(path=path, line=0, found=found, expected=expected, is_warning=True)]
+    return [Diagnostic(path=path, line=0, found=found, expected=expected, is_warning=True)]
 
 
-def _place_faults(config: ManagerConfig | AgentConfig, home: Home) -> list[Fault]:
+def _place_faults(config: ManagerConfig | AgentConfig, home: Home) -> list[Diagnostic]:
     """Return the faults of `<cluster>` that show on this host. No other node is asked."""
     if not isinstance(config, ManagerConfig) or not config.cluster.present or config.cluster.disabled:
         return []
@@ -115,7 +115,7 @@ def _place_faults(config: ManagerConfig | AgentConfig, home: Home) -> list[Fault
     found = f"no entry of <nodes> is an address of this host ({placement.address})"
     expected = "if this node is a member, correct its entry, or behind NAT name it in <advertised_addr>"
     line = config.cluster.line_of("nodes")
-    return [Fault(path=str(home.conf), line=line, found=found, expected=expected, is_warning=True)]
+    return [Diagnostic(path=str(home.conf), line=line, found=found, expected=expected, is_warning=True)]
 
 
 def _check_api(home: Home) -> CheckReport:

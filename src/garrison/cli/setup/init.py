@@ -30,7 +30,7 @@ from garrison.config.reader import load_kind
 from garrison.config.sections.cluster import EVERYWHERE
 from garrison.config.sections.default_logs import JOURNALD, default_logs
 from garrison.core import version
-from garrison.core.errors import ConfigError, Fault, Refused, StoreError
+from garrison.core.errors import ConfigError, Diagnostic, Refused, StoreError
 from garrison.core.files import write_atomic
 from garrison.enrollment.password_store import make_password
 from garrison.filesync.merge import AGENT_CONF_TEMPLATE
@@ -289,24 +289,24 @@ def _take_former(home: Home, former: FormerManager, source: Path) -> int:
     return status
 
 
-def _argument_faults(home: Home, arguments: argparse.Namespace) -> list[Fault]:
+def _argument_faults(home: Home, arguments: argparse.Namespace) -> list[Diagnostic]:
     """Return the errors of arguments that are not part of the configuration."""
     faults = []
     if os.path.lexists(home.conf) and not arguments.force:
         found, expected = "exists already", "--force to overwrite it"
-        faults.append(Fault(path=str(home.conf), line=0, found=found, expected=expected))
+        faults.append(Diagnostic(path=str(home.conf), line=0, found=found, expected=expected))
     if arguments.kind == "manager" and arguments.identity and not Path(arguments.identity).is_file():
         expected = "a file that garrison cluster issue made"
-        faults.append(Fault(path=arguments.identity, line=0, found="no such file", expected=expected))
+        faults.append(Diagnostic(path=arguments.identity, line=0, found="no such file", expected=expected))
     if arguments.kind == "manager":
         for option, given in (("--api-port", arguments.api_port), ("--console-port", arguments.console_port)):
             if not _is_port_or_off(given):
                 expected = "a port from 1 to 65535, or off"
-                faults.append(Fault(path=option, line=0, found=repr(given), expected=expected))
+                faults.append(Diagnostic(path=option, line=0, found=repr(given), expected=expected))
     password = arguments.password
     if password is not None and not _is_password(password):
         expected = "one line of 2 to 2000 characters"
-        faults.append(Fault(path="--password", line=0, found="not a password", expected=expected))
+        faults.append(Diagnostic(path="--password", line=0, found="not a password", expected=expected))
     return faults
 
 

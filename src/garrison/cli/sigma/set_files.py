@@ -17,7 +17,7 @@ from pathlib import Path
 
 from garrison.analysis.sigma.model import SET_SUFFIX, ConvertedRule, decode_set
 from garrison.analysis.source import SourceFile
-from garrison.core.errors import Fault, PeerError, StoreError
+from garrison.core.errors import Diagnostic, PeerError, StoreError
 from garrison.core.files import write_atomic
 from garrison.filesync.manifest import MAX_FILE_BYTES
 from garrison.sigma.rule_ids import RuleNumbers, decode
@@ -77,8 +77,8 @@ class SigmaSetFiles:
         waiting.replace(self.path)
 
 
-def read_rules(path: Path) -> tuple[dict[str, ConvertedRule], list[Fault]]:
+def read_rules(path: Path) -> tuple[dict[str, ConvertedRule], list[Diagnostic]]:
     """Return the rules of a set by their ids in Sigma, and the faults of its other lines; nothing without the file."""
-    faults: list[Fault] = []
+    faults: list[Diagnostic] = []
     file = SourceFile(path=str(path), text=path.read_bytes() if path.exists() else b"")
     return {rule.uuid: rule for rule in decode_set(file, faults).values()}, faults

@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from garrison.cluster.control.client import CallApi, ToolRefusal, ask, checked_answer, exchange
 from garrison.core.errors import Refused
-from garrison.core.rpc import TABLE, A, Document, Question, T, plain
+from garrison.core.rpc import TABLE, A, Document, Request, T, plain
 
 CALL_WITHIN_S = 60.0
 """Time for one call of the API. A search may first wait for its turn."""
@@ -62,7 +62,7 @@ class CommandTarget(ABC):
     """A node. All methods raise `Refused` for its errors, and `NotRunning` when it cannot be reached."""
 
     @abstractmethod
-    def ask(self, question: Question[A], *, timeout_s: float = 20.0) -> A:
+    def ask(self, request: Request[A], *, timeout_s: float = 20.0) -> A:
         """Return the node's answer."""
 
     @abstractmethod
@@ -94,8 +94,8 @@ class LocalTarget(CommandTarget):
     def __str__(self) -> str:
         return str(self.home)
 
-    def ask(self, question: Question[A], *, timeout_s: float = 20.0) -> A:
-        return ask(self.home, question, timeout_s=timeout_s)
+    def ask(self, request: Request[A], *, timeout_s: float = 20.0) -> A:
+        return ask(self.home, request, timeout_s=timeout_s)
 
     def _send(self, method: str, target: str, body: Document | None) -> tuple[int, Any]:
         try:

@@ -21,7 +21,7 @@ from garrison.cli.target.operations import answer_through_api
 from garrison.cluster.control.client import MAX_ANSWER_BYTES, NotRunning, checked_answer
 from garrison.cluster.control.context_store import load_contexts, save_contexts
 from garrison.core.errors import PeerError, Refused, StoreError
-from garrison.core.rpc import A, Document, Question, answer_type, encode, parse
+from garrison.core.rpc import A, Document, Request, answer_type, encode, parse
 
 CONNECT_WITHIN_S = 10.0
 LOG_IN, RENEW = "/security/user/authenticate", "/x/v1/token"
@@ -48,8 +48,8 @@ class RemoteTarget(CommandTarget):
     def __str__(self) -> str:
         return self._url
 
-    def ask(self, question: Question[A], *, timeout_s: float = 20.0) -> A:
-        return checked_answer(answer_through_api(self, question), answer_type(question))
+    def ask(self, request: Request[A], *, timeout_s: float = 20.0) -> A:
+        return checked_answer(answer_through_api(self, request), answer_type(request))
 
     def log_in(self, user: str, password: str) -> str:
         """Return a new token."""

@@ -27,7 +27,7 @@ from garrison.cluster.rpc.failover import (
 )
 from garrison.cluster.rpc.status import ListChanges, ShowClusterStatus
 from garrison.core.errors import Refused
-from garrison.core.rpc import Document, Question, plain
+from garrison.core.rpc import Document, Request, plain
 from garrison.history.rehearsal.orders import HuntTask, JobHeader, JobRequest, RehearsalTask
 from garrison.history.rehearsal.rpc import ListJobs, ShowJob
 from garrison.outputs.rpc import ResendDeadLetters, SendTestAlert
@@ -37,9 +37,9 @@ class _JobList(Struct, frozen=True):
     jobs: list[Any]
 
 
-def answer_through_api(api: CommandTarget, question: Question[Any]) -> Any:
+def answer_through_api(api: CommandTarget, request: Request[Any]) -> Any:
     """Return the plain values of the question's answer; `Refused` when the API has no operation for it."""
-    match question:
+    match request:
         case ShowClusterStatus():
             return api.call("GET", "/x/v1/topology")
         case ShowDrift():
@@ -49,7 +49,7 @@ def answer_through_api(api: CommandTarget, question: Question[Any]) -> Any:
         case ListConfigVersions():
             return api.call("GET", "/x/v1/config/versions", kind=ItemPage).affected_items
         case ListTerms() | ShowDrain() | ShowRebalance():
-            return plain(_part_of(api.call("GET", "/x/v1/failover", kind=FailoverReport), question))
+            return plain(_part_of(api.call("GET", "/x/v1/failover", kind=FailoverReport), request))
         case DrainNode(node, force):
             return api.call("PUT", f"/x/v1/nodes/{node}/drain", {"force": force})
         case UndrainNode(node):
@@ -63,7 +63,7 @@ def answer_through_api(api: CommandTarget, question: Question[Any]) -> Any:
         case SendTestAlert(output, node) | ResendDeadLetters(output, node):
             if not node:
                 raise Refused("name the node that sends with --node")
-            action = "test-output" if isinstance(question, SendTestAlert) else "resend-dead-letters"
+            action = "test-output" if isinstance(request, SendTestAlert) else "resend-dead-letters"
             return api.call("PUT", f"/x/v1/nodes/{node}/{action}", {"output": output})
         case ListJobs():
             return api.call("GET", "/x/v1/jobs", kind=_JobList).jobs
@@ -72,12 +72,12 @@ def answer_through_api(api: CommandTarget, question: Question[Any]) -> Any:
     raise Refused("the API does not offer this command: run it on a node, with --home")
 
 
-def _part_of(report: FailoverReport, question: Question[Any]) -> object:
+def _part_of(report: FailoverReport, request: Request[Any]) -> object:
     found: object = report.terms
-    if isinstance(question, ShowRebalance):
+    if isinstance(request, ShowRebalance):
         found = report.balance and report.balance.progress
-    elif isinstance(question, ShowDrain):
-        found = next((each.progress for each in report.drains or () if each.node == question.node), None)
+    elif isinstance(request, ShowDrain):
+        found = next((each.progress for each in report.drains or () if each.node == request.node), None)
     if found is None:
         raise Refused("; ".join(report.unknown.values()) or "the node reports no progress")
     return found

@@ -13,7 +13,7 @@ def add_yes_option(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("-y", "--yes", action="store_true", help="do not ask for confirmation")
 
 
-def confirm(options: argparse.Namespace, question: str, *, is_required: bool = False) -> None:
+def confirm(options: argparse.Namespace, request: str, *, is_required: bool = False) -> None:
     """Raise `Refused` unless the operator agrees.
 
     Without a terminal the command goes on, so that existing scripts keep working. With `is_required`, it needs `--yes`.
@@ -22,8 +22,8 @@ def confirm(options: argparse.Namespace, question: str, *, is_required: bool = F
         return
     if sys.stdin is None or not sys.stdin.isatty():
         if is_required:
-            raise Refused(f"{question} Confirm with --yes, because there is no terminal to ask on")
+            raise Refused(f"{request} Confirm with --yes, because there is no terminal to ask on")
         return
-    print(f"{question} [y/N] ", end="", file=sys.stderr, flush=True)
+    print(f"{request} [y/N] ", end="", file=sys.stderr, flush=True)
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):
         raise Refused("not confirmed: nothing was changed")

@@ -32,7 +32,7 @@ from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.feeds.model import SOURCES, FeedError
 from garrison.vulnerabilities.process_client import MAX_REQUEST_S
 from garrison.vulnerabilities.reports import FeedStatus
-from garrison.vulnerabilities.rpc import PIECE_BYTES, ImportFeed, SendFeedPiece
+from garrison.vulnerabilities.rpc import PIECE_BYTES, ImportFeed, SendFeedChunk
 
 SLOWEST_LINK_BYTES_PER_S = 8000
 """An import waits as long as the feed needs at this rate. The node itself ends a transfer that makes no progress."""
@@ -136,7 +136,7 @@ def _import(options: argparse.Namespace) -> None:
     home, upload = find_home(options.home), SystemEntropy().bytes(8).hex()
     with options.file.open("rb") as file:
         for piece in iter(partial(file.read, PIECE_BYTES), b""):
-            ask(home, SendFeedPiece(upload, piece))
+            ask(home, SendFeedChunk(upload, piece))
     timeout_s = MAX_REQUEST_S + options.file.stat().st_size // SLOWEST_LINK_BYTES_PER_S
     done = ask(home, ImportFeed(upload, options.signer, options.allow_older), timeout_s=timeout_s)
     if options.json:

@@ -69,7 +69,7 @@ NODE_KINDS: frozenset[Kind] = frozenset(
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class JournalEntry:
+class AuditEntry:
     """One change. `at` is seconds since 1970 by the clock of `node`; `who` is the account that used a tool there."""
 
     at: float
@@ -79,19 +79,19 @@ class JournalEntry:
     about: Annotated[str, Meta(max_length=MAX_ABOUT)]
 
 
-def key_of(change: JournalEntry, end: bytes) -> str:
+def key_of(change: AuditEntry, end: bytes) -> str:
     """Return the key of the entry; `end` separates changes of the same moment."""
     return f"{int(change.at * 1e6):017d}-{end.hex()}"
 
 
-def encode_change(change: JournalEntry) -> bytes:
+def encode_change(change: AuditEntry) -> bytes:
     """Return the entry as text."""
     return encode_record(change)
 
 
-def decode_change(text: bytes) -> JournalEntry:
+def decode_change(text: bytes) -> AuditEntry:
     """Return the change; `PeerError` for anything else. Unknown members are ignored."""
-    return decode_record(text, JournalEntry)
+    return decode_record(text, AuditEntry)
 
 
 def surplus(keys: Iterable[str]) -> list[str]:

@@ -4,42 +4,42 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from garrison.cluster.audit.changes import MAX_ABOUT, JournalEntry, Kind
+from garrison.cluster.audit.changes import MAX_ABOUT, AuditEntry, Kind
 from garrison.cluster.audit.entries import entry_of
-from garrison.cluster.audit.store import Journal
+from garrison.cluster.audit.store import AuditLog
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.rpc.status import ListChanges
 from garrison.coordination.dispatcher import handler
 from garrison.core.clock import Clock
 from garrison.core.log import printable
-from garrison.core.rpc import A, Question
+from garrison.core.rpc import A, Request
 
 
-class JournalCommands:
+class AuditCommands:
     """Reads and writes the journal."""
 
-    def __init__(self, deps: CommandDependencies, journal: Journal, clock: Clock) -> None:
+    def __init__(self, deps: CommandDependencies, journal: AuditLog, clock: Clock) -> None:
         self._deps = deps
         self._journal = journal
         self._clock = clock
 
     @handler
-    async def _changes(self, asked: ListChanges) -> Sequence[JournalEntry]:
+    async def _changes(self, request: ListChanges) -> Sequence[AuditEntry]:
         return await self._journal.read()
 
     async def note(self, kind: Kind, about: str, who: str) -> None:
         """Record a change that was not made by a command."""
         await self._journal.note(self._change(who, kind, printable(about, 250)[:MAX_ABOUT]))
 
-    async def run(self, question: Question[A], who: str) -> A:
+    async def run(self, request: Request[A], who: str) -> A:
         """Return the answer to a command, and record its change under the account `who`."""
-        answer = await self._deps.dispatcher.run(question, who)
-        if (entry := entry_of(question, answer)) is not None:
+        answer = await self._deps.dispatcher.run(request, who)
+        if (entry := entry_of(request, answer)) is not None:
             await self._journal.note(self._change(who, *entry))
         return answer
 
-    def _change(self, who: str, kind: Kind, about: str) -> JournalEntry:
-        return JournalEntry(
+    def _change(self, who: str, kind: Kind, about: str) -> AuditEntry:
+        return AuditEntry(
             at=self._clock.now().timestamp(),
             who=printable(who, 100)[:128],
             node=self._deps.link.node_name,

@@ -41,7 +41,7 @@ from garrison.cluster.rpc.recovery import (
     RecoveryOutcome,
 )
 from garrison.core.log import printable
-from garrison.core.rpc import A, Question
+from garrison.core.rpc import A, Request
 from garrison.vulnerabilities.rpc import DecisionChange, FeedImport
 
 ORDER_KINDS: dict[type[OrderToAgents], Kind] = {
@@ -52,13 +52,13 @@ ORDER_KINDS: dict[type[OrderToAgents], Kind] = {
 }
 
 
-def entry_of(asked: Question[A], answer: A) -> tuple[Kind, str] | None:
+def entry_of(request: Request[A], answer: A) -> tuple[Kind, str] | None:
     """Return kind and text of the entry for a successful command; None when the command changed nothing."""
-    return _agent_entry(asked, answer) or _cluster_entry(asked, answer) or _vulnerability_entry(answer)
+    return _agent_entry(request, answer) or _cluster_entry(request, answer) or _vulnerability_entry(answer)
 
 
-def _agent_entry(asked: object, answer: object) -> tuple[Kind, str] | None:
-    match asked, answer:
+def _agent_entry(request: object, answer: object) -> tuple[Kind, str] | None:
+    match request, answer:
         case AddGroup(group), _:
             return "group added", _shown(group)
         case RemoveGroup(group), _:
@@ -76,8 +76,8 @@ def _agent_entry(asked: object, answer: object) -> tuple[Kind, str] | None:
     return None
 
 
-def _cluster_entry(asked: object, answer: object) -> tuple[Kind, str] | None:
-    match asked, answer:
+def _cluster_entry(request: object, answer: object) -> tuple[Kind, str] | None:
+    match request, answer:
         case PushConfig(message=message), PushOutcome(version, changed=True) if version:
             return "configuration pushed", _joined([f"version {version}", _shown(message)])
         case RollBackConfig(message=message), PushOutcome(version, changed=True) if version:

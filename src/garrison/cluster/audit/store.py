@@ -7,7 +7,7 @@ import logging
 
 from garrison.cluster.audit.changes import (
     BUCKET,
-    JournalEntry,
+    AuditEntry,
     decode_change,
     encode_change,
     key_of,
@@ -15,31 +15,33 @@ from garrison.cluster.audit.changes import (
 )
 from garrison.coordination.link import ClusterLink
 from garrison.core.entropy import Entropy
-from garrison.core.errors import EngineAway, FabricError, KeyTaken, PeerError, Refused
+from garrison.core.errors import ClusterUnavailable, CoordinationError, KeyTaken, PeerError, Refused
 from garrison.core.log import printable
 
 log = logging.getLogger(__name__)
 
 
-class Journal:
+class AuditLog:
     """The journal, as one node writes and reads it."""
 
     def __init__(self, link: ClusterLink, entropy: Entropy) -> None:
         self._link = link
         self._entropy = entropy
 
-    async def note(self, change: JournalEntry) -> bool:
+    async def note(self, change: AuditEntry) -> bool:
         """Record the change. When that fails, write it to the log and return False, because the change itself stays."""
         key, value = key_of(change, self._entropy.bytes(4)), encode_change(change)
         try:
             bucket = await self._link.bucket(BUCKET)
             try:
                 await bucket.create(key, value)
-            except EngineAway:  # the answer may be lost and the entry there, so the key stays the same
+            except (
+                ClusterUnavailable
+            ):  # the answer may be lost and the entry there, so the key stays the same
                 await bucket.create(key, value)
         except KeyTaken:
             pass
-        except (FabricError, Refused) as error:
+        except (CoordinationError, Refused) as error:
             log.error("Not in the journal (%s): %s: %s by %s", error, change.kind, change.about, change.who)
             return False
         await self._forget()
@@ -54,10 +56,10 @@ class Journal:
                     "The journal is full, so it drops its oldest change: %s", printable(entries[key], None)
                 )
                 await bucket.delete(key)
-        except (FabricError, Refused) as error:
+        except (CoordinationError, Refused) as error:
             log.warning("The journal is longer than it should be, until the next change: %s", error)
 
-    async def read(self) -> list[JournalEntry]:
+    async def read(self) -> list[AuditEntry]:
         """Return the stored changes, the newest first."""
         found = []
         for entry in await (await self._link.bucket(BUCKET)).entries():

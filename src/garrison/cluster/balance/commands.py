@@ -22,7 +22,7 @@ from garrison.cluster.rpc.failover import (
     RebalanceProgress,
     ShowRebalance,
 )
-from garrison.coordination.dispatcher import ask_over, handler
+from garrison.coordination.dispatcher import call_node, handler
 from garrison.coordination.link import ClusterLink
 from garrison.core.errors import Refused
 
@@ -52,11 +52,11 @@ class BalanceCommands:
         self._balancer = balancer
 
     @handler
-    async def _rebalance(self, asked: Rebalance) -> RebalancePreview:
+    async def _rebalance(self, request: Rebalance) -> RebalancePreview:
         self._deps.dispatcher.require_master()
-        settings = self._balancer.configured(asked.tolerance)
+        settings = self._balancer.configured(request.tolerance)
         found = self._balancer.preview(settings)
-        if asked.dry_run or found.balanced:
+        if request.dry_run or found.balanced:
             return found
         if found.why_not is not None:
             raise Refused(f"No agent is moved: {found.why_not}", 1000)
@@ -64,14 +64,14 @@ class BalanceCommands:
         return replace(found, running=True)
 
     @handler
-    async def _progress(self, asked: ShowRebalance) -> RebalanceProgress:
+    async def _progress(self, request: ShowRebalance) -> RebalanceProgress:
         self._deps.dispatcher.require_master()
         return replace(self._balancer.progress(), master=self._deps.link.node_name)
 
     @handler
-    async def _move(self, asked: MoveOwnAgents) -> MovedAgents:
-        ids = [agent_id(each) for each in asked.ids]
-        return MovedAgents(await move(self._deps.agents, ids, asked.refused_for_s))
+    async def _move(self, request: MoveOwnAgents) -> MovedAgents:
+        ids = [agent_id(each) for each in request.ids]
+        return MovedAgents(await move(self._deps.agents, ids, request.refused_for_s))
 
 
 async def move(agents: ConnectedAgents | None, ids: Sequence[str], refused_for_s: float) -> list[str]:
@@ -105,5 +105,5 @@ async def order_move(
     """Ask agents of any node to leave; return those that were connected. `agents` is this node's own server."""
     if node == link.node_name:
         return await move(agents, ids, refused_for_s)
-    answer = await ask_over(link, node, MoveOwnAgents(ids, round(refused_for_s)))
+    answer = await call_node(link, node, MoveOwnAgents(ids, round(refused_for_s)))
     return [each for each in answer.moved if each in ids]

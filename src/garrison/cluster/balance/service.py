@@ -23,7 +23,7 @@ from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.lease import Lease
 from garrison.coordination.presence import Presence
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, Refused
+from garrison.core.errors import CoordinationError, Refused
 from garrison.core.tasks import Stop, every
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
@@ -187,7 +187,7 @@ class Balancer:
     async def _order(self, node: str, agents: Sequence[str], refused_for_s: float) -> Collection[str]:
         try:
             return await self._deps.order(node, agents, refused_for_s) if agents else ()
-        except (FabricError, Refused) as error:
+        except (CoordinationError, Refused) as error:
             log.warning("Balancing: %s did not move agents: %s", node, error)
             return ()
 

@@ -26,15 +26,15 @@ from garrison.core.rpc import (
     TABLE,
     A,
     Document,
-    Question,
-    SignedQuestion,
+    Request,
+    SignedRequest,
     Via,
     answer_type,
     convert,
     decode,
     encode,
     plain,
-    row,
+    rpc,
     text_limit,
 )
 from garrison.core.unix_path import short_socket_path
@@ -70,8 +70,8 @@ class ToolReply(Struct, omit_defaults=True, frozen=True):
     error: ToolRefusal | None = None
 
 
-@row("call_api", Via.SOCKET)
-class CallApi(SignedQuestion[tuple[int, Any]], frozen=True):
+@rpc("call_api", Via.SOCKET)
+class CallApi(SignedRequest[tuple[int, Any]], frozen=True):
     """Return status and JSON body of an operation of the node's API. `target` is the encoded path with its query."""
 
     method: Annotated[str, text_limit(8)]
@@ -93,10 +93,10 @@ def find_home(argument: str | None = None) -> Path:
     return next(filter(Path.is_dir, PACKAGED_HOMES), Path.cwd())
 
 
-def ask(home: Path, question: Question[A], *, timeout_s: float = 20.0) -> A:
+def ask(home: Path, request: Request[A], *, timeout_s: float = 20.0) -> A:
     """Return the node's answer. `Refused` has the code and message of an error; `NotRunning` means no answer."""
-    data = exchange(home, TABLE[type(question)].name, plain(question), timeout_s=timeout_s)
-    return checked_answer(data, answer_type(question))
+    data = exchange(home, TABLE[type(request)].name, plain(request), timeout_s=timeout_s)
+    return checked_answer(data, answer_type(request))
 
 
 def checked_answer(data: object, kind: type[A]) -> A:

@@ -12,9 +12,9 @@ from collections.abc import Iterable, Sequence
 from garrison.cluster.control.connected_agents import ConnectedAgents
 from garrison.cluster.rpc.agents import MAX_IN_A_CALL, SendToOwnAgents, SentToAgents, agent_id
 from garrison.coordination.client import EngineLink
-from garrison.coordination.dispatcher import ask_over
+from garrison.coordination.dispatcher import call_node
 from garrison.core.batches import batched
-from garrison.core.errors import FabricError, Refused
+from garrison.core.errors import CoordinationError, Refused
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire import control
 
@@ -51,9 +51,9 @@ class Delivery:
         reached: set[str] = set()
         for some in batched(identities, MAX_IN_A_CALL):
             try:
-                answer = await ask_over(self._link, node, SendToOwnAgents(some, message.decode("latin-1")))
+                answer = await call_node(self._link, node, SendToOwnAgents(some, message.decode("latin-1")))
                 reached |= set(answer.sent).intersection(some)
-            except (FabricError, Refused) as error:
+            except (CoordinationError, Refused) as error:
                 log.debug("node %s did not pass a message on: %s", node, error)
                 return reached
         return reached
@@ -67,9 +67,9 @@ class Delivery:
             sent.update(identity for identity, is_sent in zip(some, answers, strict=True) if is_sent)
         return sent
 
-    async def send_controls(self, asked: SendToOwnAgents) -> SentToAgents:
+    async def send_controls(self, request: SendToOwnAgents) -> SentToAgents:
         """Send another node's control message to agents that are connected here."""
-        message = asked.message.encode("latin-1", "replace")
+        message = request.message.encode("latin-1", "replace")
         if not control.is_control(message):
             raise Refused("not a control message", 1000)
-        return SentToAgents(sorted(await self._send_here([agent_id(each) for each in asked.ids], message)))
+        return SentToAgents(sorted(await self._send_here([agent_id(each) for each in request.ids], message)))

@@ -6,9 +6,9 @@ from msgspec.structs import asdict
 
 from garrison.cluster.rpc.members import AssignForWorker, ConfirmForWorker, EnrollForWorker
 from garrison.coordination.dispatcher import NO_MASTER, Dispatcher
-from garrison.core.errors import EngineAway, Refused
-from garrison.core.rpc import A, Question
-from garrison.registry.enrollment_store import EnrollOrder
+from garrison.core.errors import ClusterUnavailable, Refused
+from garrison.core.rpc import A, Request
+from garrison.registry.enrollment_store import NewAgent
 from garrison.registry.model import Agent
 
 
@@ -18,7 +18,7 @@ class MasterProxy:
     def __init__(self, dispatcher: Dispatcher) -> None:
         self._dispatcher = dispatcher
 
-    async def enroll(self, order: EnrollOrder) -> Agent:
+    async def enroll(self, order: NewAgent) -> Agent:
         """Enroll the agent as `Registry.enroll` does."""
         question = EnrollForWorker(order.name, order.ip, order.source, order.groups, order.key_hash)
         return Agent(**asdict(await self._ask(question)))
@@ -32,10 +32,10 @@ class MasterProxy:
         it has."""
         await self._ask(AssignForWorker(identity, merged_sum))
 
-    async def _ask(self, question: Question[A]) -> A:
+    async def _ask(self, request: Request[A]) -> A:
         try:
-            return await self._dispatcher.ask_master(question)
+            return await self._dispatcher.call_master(request)
         except Refused as refusal:
             if refusal.code == NO_MASTER:
-                raise EngineAway("the cluster has no master now") from refusal
+                raise ClusterUnavailable("the cluster has no master now") from refusal
             raise

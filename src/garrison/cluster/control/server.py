@@ -17,9 +17,15 @@ from pathlib import Path
 from typing import Any
 
 from garrison.cluster.control.client import ToolRefusal, ToolReply, ToolRequest
-from garrison.core.errors import EngineAway, EngineLost, FabricError, GarrisonError, Refused
+from garrison.core.errors import (
+    ClusterDataLost,
+    ClusterUnavailable,
+    CoordinationError,
+    GarrisonError,
+    Refused,
+)
 from garrison.core.log import printable
-from garrison.core.rpc import Question, encode, read_question
+from garrison.core.rpc import Request, decode_request, encode
 from garrison.core.tasks import Stop
 from garrison.core.unix_path import short_socket_path
 
@@ -32,14 +38,14 @@ QUESTION_WITHIN_S = 10.0
 """Time for a tool to send its request."""
 
 
-RunCommand = Callable[[Question[Any], str], Awaitable[Any]]
+RunCommand = Callable[[Request[Any], str], Awaitable[Any]]
 """Returns the answer to a question of an account."""
 
 
 class ControlServer:
     """Serves the questions of `kinds`, by name, on a Unix socket in the home folder."""
 
-    def __init__(self, path: Path, kinds: Mapping[str, type[Question[Any]]], run: RunCommand) -> None:
+    def __init__(self, path: Path, kinds: Mapping[str, type[Request[Any]]], run: RunCommand) -> None:
         self._path = path
         self._kinds = kinds
         self._run = run
@@ -77,10 +83,10 @@ class ControlServer:
     async def answer(self, line: bytes, who: str) -> bytes:
         """Return the line that answers a line of the account `who`."""
         try:
-            request = read_question(line, ToolRequest)
+            request = decode_request(line, ToolRequest)
             if request.command not in self._kinds:
                 raise Refused(f"unknown command '{printable(request.command, 40)}'", 1000)
-            question = read_question(request.arguments, self._kinds[request.command])
+            question = decode_request(request.arguments, self._kinds[request.command])
             reply = ToolReply(data=await self._run(question, who))
         except GarrisonError as error:
             reply = ToolReply(error=_refusal(error))
@@ -105,10 +111,10 @@ def _refusal(error: GarrisonError) -> ToolRefusal:
     match error:
         case Refused():
             return ToolRefusal(error.code, error.message)
-        case EngineLost():
+        case ClusterDataLost():
             return ToolRefusal(3023, str(error))
-        case EngineAway():
+        case ClusterUnavailable():
             return ToolRefusal(3023, f"The cluster engine is away: {error}. See garrison cluster status")
-        case FabricError():
+        case CoordinationError():
             return ToolRefusal(3018, f"Error sending request: {error}")
     return ToolRefusal(1000, str(error))

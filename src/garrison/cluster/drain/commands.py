@@ -26,7 +26,7 @@ from garrison.cluster.status.lost_agents import stranded_by
 from garrison.coordination.dispatcher import handler
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.clock import Clock
-from garrison.core.errors import NodeAway, Refused
+from garrison.core.errors import NodeUnavailable, Refused
 from garrison.core.log import ClusterAdapter
 
 NOT_SERVING = "it serves no agents (no <remote> block)"
@@ -58,8 +58,8 @@ class DrainCommands:
         self._one_at_a_time = asyncio.Lock()
 
     @handler
-    async def _drain(self, asked: DrainNode) -> DrainOutcome:
-        node, is_forced = asked.node, asked.force
+    async def _drain(self, request: DrainNode) -> DrainOutcome:
+        node, is_forced = request.node, request.force
         async with self._one_at_a_time:
             self._deps.dispatcher.require_master()
             node_infos = {node_info.name: node_info for node_info in self._deps.presence.nodes()}
@@ -84,8 +84,8 @@ class DrainCommands:
         return DrainOutcome(node, was_drained=before is not None)
 
     @handler
-    async def _undrain(self, asked: UndrainNode) -> UndrainOutcome:
-        node = asked.node
+    async def _undrain(self, request: UndrainNode) -> UndrainOutcome:
+        node = request.node
         async with self._one_at_a_time:
             self._deps.dispatcher.require_master()
             was = await self._marks.unmark(node)
@@ -97,14 +97,14 @@ class DrainCommands:
         return UndrainOutcome(node, was_drained=was, is_live=node in known)
 
     @handler
-    async def _progress(self, asked: ShowDrain) -> DrainProgress:
+    async def _progress(self, request: ShowDrain) -> DrainProgress:
         try:
-            return await self._deps.dispatcher.ask(asked.node, ShowOwnDrain())
-        except NodeAway as error:
-            raise Refused(f"Node {asked.node!r} does not answer", 1730) from error
+            return await self._deps.dispatcher.ask(request.node, ShowOwnDrain())
+        except NodeUnavailable as error:
+            raise Refused(f"Node {request.node!r} does not answer", 1730) from error
 
     @handler
-    async def _own_progress(self, asked: ShowOwnDrain) -> DrainProgress:
+    async def _own_progress(self, request: ShowOwnDrain) -> DrainProgress:
         deps, progress = self._deps, self._draining.progress()
         name = deps.link.node_name
         if progress.state == "drained":

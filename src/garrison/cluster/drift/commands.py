@@ -53,7 +53,7 @@ class DriftCommands:
         self._unapplied = unapplied
 
     @handler
-    async def _drift(self, asked: ShowDrift) -> Drift:
+    async def _drift(self, request: ShowDrift) -> Drift:
         nonce = self._entropy.bytes(32)
         names = [node_info.name for node_info in self._deps.presence.nodes()]
         found, failures = await gather_answers({name: self._settings_of(name, nonce) for name in names})
@@ -75,8 +75,8 @@ class DriftCommands:
         return found
 
     @handler
-    async def _own_settings(self, asked: ShowOwnSettings) -> NodeSettings:
-        found = await self._own(bytes.fromhex(asked.nonce))
+    async def _own_settings(self, request: ShowOwnSettings) -> NodeSettings:
+        found = await self._own(bytes.fromhex(request.nonce))
         if len(encode(found)) > MAX_ANSWER_BYTES:
             raise Refused(f"its settings are more than {MAX_ANSWER_BYTES} bytes", 1000)
         return found

@@ -39,8 +39,8 @@ class FileCommands:
         self._own = {str(path.relative_to(home.root)): path for path in own}
 
     @handler
-    async def _diff(self, asked: CompareFile) -> FileDifference:
-        node, path = asked.node, asked.file
+    async def _diff(self, request: CompareFile) -> FileDifference:
+        node, path = request.node, request.file
         if not self._deps.presence.is_live(node):
             raise Refused(f"Node {printable(node)!r} is not alive", 1730)
         against = CLUSTER if self._is_shared(path) else self._other(node)
@@ -80,8 +80,8 @@ class FileCommands:
         return _checked(await self._deps.shared.changes.content_of(truth[path])) if path in truth else None
 
     @handler
-    async def _own_file(self, asked: ShowOwnFile) -> OwnFile:
-        path = asked.file
+    async def _own_file(self, request: ShowOwnFile) -> OwnFile:
+        path = request.file
         if not self._is_shared(path):
             return OwnFile(await asyncio.to_thread(self._configuration, path))
         if path not in await self._deps.shared.on_disk():

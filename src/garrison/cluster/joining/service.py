@@ -39,7 +39,7 @@ from garrison.coordination.presence import ENTRY_S
 from garrison.coordination.records import decode_record, encode_record
 from garrison.coordination.table_id import stored_table_id
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, GarrisonError, KeyTaken, PeerError, StoreError
+from garrison.core.errors import CoordinationError, GarrisonError, KeyTaken, PeerError, StoreError
 from garrison.core.tasks import Stop, TaskSet, first_of, pause
 from garrison.filesync.manifest import COMPLETE
 from garrison.registry.sync import TABLE_KEY
@@ -148,7 +148,7 @@ class Joining:
         while await probe.wait_session(stop):
             try:
                 verdict = await self._judge(probe, origin, lineage)
-            except (FabricError, PeerError) as error:
+            except (CoordinationError, PeerError) as error:
                 verdict = Undecided(f"it cannot read its new cluster yet: start all members ({error})")
             if isinstance(verdict, Verdict):
                 return verdict
@@ -199,7 +199,7 @@ class Joining:
         try:
             await (await deps.link.bucket(BUCKET)).put(FORMED_KEY, b"{}")
             self._is_marked = True
-        except FabricError as error:
+        except CoordinationError as error:
             log.debug("the cluster is marked as formed later: %s", error)
 
     async def _finish_changes(self) -> None:
@@ -239,7 +239,7 @@ class Joining:
 
 
 async def read_engine(link: ClusterLink) -> EngineFacts:
-    """Return the facts for `plan.judge`. `FabricError`, or `PeerError` for a damaged entry."""
+    """Return the facts for `plan.judge`. `CoordinationError`, or `PeerError` for a damaged entry."""
     agents, manifest = await link.bucket("agents"), await link.bucket("manifest")
     live = await _nodes_in(await link.bucket("nodes", ttl_s=ENTRY_S))
     known = await _nodes_in(await link.bucket(known_nodes_store.BUCKET))

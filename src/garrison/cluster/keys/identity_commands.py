@@ -37,7 +37,7 @@ from garrison.core.entropy import Entropy
 from garrison.core.errors import PeerError, Refused
 from garrison.core.log import ClusterAdapter
 from garrison.core.rpc import Acknowledged
-from garrison.registry.enrollment_store import EnrollOrder
+from garrison.registry.enrollment_store import NewAgent
 from garrison.wire.address import parse_registered
 from garrison.wire.names import MAX_GROUPS, is_valid_name
 
@@ -72,18 +72,18 @@ class IdentityCommands:
     # -- identities --------------------------------------------------------------------------------------------------
 
     @handler
-    async def _issue(self, asked: IssueIdentity) -> IssuedIdentity:
+    async def _issue(self, request: IssueIdentity) -> IssuedIdentity:
         authorities = self._cluster_keys.credentials.authorities
         if authorities is None or not self._deps.config.cluster.present:
             raise Refused(
                 "This node does not hold the cluster's key: issue identities on a node whose <cluster> has <key>",
                 4000,
             )
-        node, role = asked.node, asked.role
-        addresses = list(asked.addresses)
+        node, role = request.node, request.role
+        addresses = list(request.addresses)
         self._check(node, role, addresses)
         before = self._restricted_nodes.of_node(node)
-        if before and not asked.replace:
+        if before and not request.replace:
             raise Refused(
                 f"{node} has an identity already: give --replace to revoke it and issue a new one", 1000
             )
@@ -119,12 +119,12 @@ class IdentityCommands:
             raise Refused("An address is not one that other nodes could reach", 1000)
 
     @handler
-    async def _identities(self, asked: ListIdentities) -> Sequence[RestrictedNode]:
+    async def _identities(self, request: ListIdentities) -> Sequence[RestrictedNode]:
         return self._restricted_nodes.all()
 
     @handler
-    async def _revoke(self, asked: RevokeIdentities) -> RevokedIdentities:
-        node = asked.node
+    async def _revoke(self, request: RevokeIdentities) -> RevokedIdentities:
+        node = request.node
         if self._deps.link.node_name == node or self._cluster_keys.credentials.authorities is None:
             raise Refused("Revoke identities on a node that holds the cluster's key", 4000)
         found = self._restricted_nodes.of_node(node)
@@ -144,38 +144,38 @@ class IdentityCommands:
     # -- commands for nodes with an issued identity ---------
 
     @handler
-    async def _enroll_for(self, asked: EnrollForWorker) -> EnrolledRecord:
-        agent = await self._deps.registry.enroll(self._order(asked))
+    async def _enroll_for(self, request: EnrollForWorker) -> EnrolledRecord:
+        agent = await self._deps.registry.enroll(self._order(request))
         return EnrolledRecord(agent.id, agent.name, agent.ip, agent.key, agent.groups, agent.added_at)
 
-    def _order(self, asked: EnrollForWorker) -> EnrollOrder:
-        name, groups = asked.name, asked.groups
+    def _order(self, request: EnrollForWorker) -> NewAgent:
+        name, groups = request.name, request.groups
         if not is_valid_name(name):
             raise Refused(f"Invalid agent name: {name}", 9005)
         if len(groups) > MAX_GROUPS or not all(self._deps.shared.group_exists(group) for group in groups):
             raise Refused("Invalid group", 1710)
         try:
-            ip = parse_registered(asked.ip)
+            ip = parse_registered(request.ip)
         except PeerError as error:
             raise Refused("Invalid IP", 9006) from error
-        return EnrollOrder(
+        return NewAgent(
             name=name,
             ip=ip,
             groups=tuple(groups),
-            key_hash=asked.key_hash,
-            source=asked.source,
+            key_hash=request.key_hash,
+            source=request.source,
             force=self._deps.config.auth.force,
             reserved_name=self._deps.host_name,
         )
 
     @handler
-    async def _confirm_for(self, asked: ConfirmForWorker) -> Acknowledged:
-        await self._deps.registry.confirm_delivery(agent_id(asked.id))
+    async def _confirm_for(self, request: ConfirmForWorker) -> Acknowledged:
+        await self._deps.registry.confirm_delivery(agent_id(request.id))
         return Acknowledged()
 
     @handler
-    async def _default_group_for(self, asked: AssignForWorker) -> Acknowledged:
+    async def _default_group_for(self, request: AssignForWorker) -> Acknowledged:
         await self._deps.registry.assign_groups(
-            agent_id(asked.id), self._first_groups(asked.merged_sum or None)
+            agent_id(request.id), self._first_groups(request.merged_sum or None)
         )
         return Acknowledged()

@@ -23,9 +23,9 @@ from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.errors import EngineAway, FabricError, Refused
+from garrison.core.errors import ClusterUnavailable, CoordinationError, Refused
 from garrison.core.log import ClusterAdapter
-from garrison.core.rpc import Acknowledged, Question
+from garrison.core.rpc import Acknowledged, Request
 
 BACK_WITHIN_S = 30.0
 """Time for an engine member to restart."""
@@ -62,26 +62,26 @@ class RotationCommands:
         until = self._clock.monotonic() + ROTATED_WITHIN_S
         while True:
             try:
-                return await self._deps.dispatcher.ask_master(request)
-            except EngineAway:
+                return await self._deps.dispatcher.call_master(request)
+            except ClusterUnavailable:
                 if self._clock.monotonic() >= until:
                     raise
             await self._clock.sleep(CHECK_EVERY_S)
 
     @handler
-    async def _lead(self, asked: LeadRotation) -> RotationOutcome:
+    async def _lead(self, request: LeadRotation) -> RotationOutcome:
         self._deps.dispatcher.require_master()
-        if self._lock.locked() and asked.fresh != self._under_way:
+        if self._lock.locked() and request.fresh != self._under_way:
             raise Refused("The key is being changed right now", 1000)
         async with self._lock:
-            self._under_way = asked.fresh
-            return await self._rotate(asked)
+            self._under_way = request.fresh
+            return await self._rotate(request)
 
-    async def _rotate(self, asked: LeadRotation) -> RotationOutcome:
+    async def _rotate(self, request: LeadRotation) -> RotationOutcome:
         if not self._deps.config.cluster.present or self._deps.config.cluster.disabled:
             raise Refused("This node is alone: there is no cluster whose key could change", 1000)
-        nodes = self._trusted_nodes(is_forced=asked.force)
-        key = self._new_key(asked)
+        nodes = self._trusted_nodes(is_forced=request.force)
+        key = self._new_key(request)
         log.info("The cluster's key changes: %d nodes", len(nodes))
         await self._all_trust(nodes, key)
         late = await self._step(UseKey(key), nodes)
@@ -92,7 +92,7 @@ class RotationCommands:
                 1000,
             )
         waiting = sorted({each.node for each in self._restricted_nodes.all() if each.role == "worker"})
-        if waiting and not asked.finish:
+        if waiting and not request.finish:
             return RotationOutcome([node_info.name for node_info in nodes], finished=False, waiting=waiting)
         late = await self._all_forget(nodes)
         if late:
@@ -123,14 +123,14 @@ class RotationCommands:
             key=lambda node_info: node_info.name == own,
         )
 
-    def _new_key(self, asked: LeadRotation) -> str:
+    def _new_key(self, request: LeadRotation) -> str:
         """Return the new key: the given one, the one of an unfinished change, or a random one."""
-        key = asked.key
+        key = request.key
         if key and not is_key(key):
             raise Refused("A key is 32 letters, digits and _: openssl rand -hex 16 makes one", 1000)
         pending = self._cluster_keys.pending()
         if pending is None:
-            return key or (asked.fresh if is_key(asked.fresh) else self._entropy.bytes(16).hex())
+            return key or (request.fresh if is_key(request.fresh) else self._entropy.bytes(16).hex())
         if key and key != pending:
             raise Refused(
                 "Another change of the key is under way: run the command without --key to finish it", 1000
@@ -169,35 +169,35 @@ class RotationCommands:
                 streams = await self._deps.link.streams()
                 if answer.settled and all(each.keepers.get(node, True) for each in streams):
                     return True
-            except FabricError as error:
+            except CoordinationError as error:
                 log.debug("%s is not back yet: %s", node, error)
             await self._clock.sleep(CHECK_EVERY_S)
         return False
 
-    async def _step(self, step: Question[Any], nodes: list[NodeInfo]) -> dict[str, str]:
+    async def _step(self, step: Request[Any], nodes: list[NodeInfo]) -> dict[str, str]:
         """Run the step on the nodes; return node -> error for those that failed."""
         late = {}
         for node_info in nodes:
             try:
                 await self._deps.dispatcher.ask(node_info.name, step)
-            except (FabricError, Refused) as error:
+            except (CoordinationError, Refused) as error:
                 late[node_info.name] = str(error)
         return late
 
     # -- the steps on this node --------------------------------------------------------------------------------------
 
     @handler
-    async def _trust(self, asked: TrustKey) -> Acknowledged:
-        self._cluster_keys.trust(asked.key)
+    async def _trust(self, request: TrustKey) -> Acknowledged:
+        self._cluster_keys.trust(request.key)
         return Acknowledged()
 
     @handler
-    async def _use(self, asked: UseKey) -> Acknowledged:
-        self._cluster_keys.use(asked.key)
+    async def _use(self, request: UseKey) -> Acknowledged:
+        self._cluster_keys.use(request.key)
         return Acknowledged()
 
     @handler
-    async def _forget(self, asked: ForgetKey) -> KeyForgotten:
+    async def _forget(self, request: ForgetKey) -> KeyForgotten:
         self._cluster_keys.forget()
         return KeyForgotten(settled=self._cluster_keys.is_settled())
 

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 
 from garrison.cluster.rpc.agents import ReleaseAgent
-from garrison.coordination.dispatcher import ask_over
+from garrison.coordination.dispatcher import call_node
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
 from garrison.coordination.link import BucketEntry, ClusterLink
 from garrison.core.clock import Clock
-from garrison.core.errors import EngineAway, FabricError, PeerError, Refused
+from garrison.core.errors import ClusterUnavailable, CoordinationError, PeerError, Refused
 from garrison.registry.statuses import claims
 from garrison.registry.statuses.model import decode_report, encode_status
 from garrison.registry.statuses.store import AgentStatusTable
@@ -65,7 +65,7 @@ class WorkerClaims:
     async def checked(self, node: str, before: BucketEntry | None, value: bytes) -> bytes:
         """Return the text to store in place of `value` from the restricted `node`; `Refused` when it cannot be true."""
         if not self._restricted_nodes.is_caught_up:
-            raise EngineAway("the identities are not known here yet")
+            raise ClusterUnavailable("the identities are not known here yet")
         if not self._restricted_nodes.is_restricted(node):
             raise Refused(f"{node} has no identity any more", 4000)
         claim, silent_s = decode_report(value)
@@ -91,6 +91,6 @@ class WorkerClaims:
 
 async def _is_released(link: ClusterLink, holder: str, identity: str, within_s: float) -> bool:
     try:
-        return (await ask_over(link, holder, ReleaseAgent(identity), within_s)).free
-    except (FabricError, Refused):
+        return (await call_node(link, holder, ReleaseAgent(identity), within_s)).free
+    except (CoordinationError, Refused):
         return True  # a node without a valid answer cannot serve the agent well

@@ -28,8 +28,8 @@ class MemberCommands:
         self._membership = membership
 
     @handler
-    async def _dismiss(self, asked: DismissNode) -> Acknowledged:
-        node, deps = asked.node, self._deps
+    async def _dismiss(self, request: DismissNode) -> Acknowledged:
+        node, deps = request.node, self._deps
         if deps.presence.is_live(node):
             raise Refused(f"Node {node!r} runs: stop it first", 1000)
         known = deps.known_nodes.all().get(node)
@@ -45,19 +45,19 @@ class MemberCommands:
         return Acknowledged()
 
     @handler
-    async def _plan(self, asked: PlanMembers) -> MemberPlan:
+    async def _plan(self, request: PlanMembers) -> MemberPlan:
         self._deps.dispatcher.require_master()
-        return self._planned(asked)
+        return self._planned(request)
 
     @handler
-    async def _change(self, asked: ChangeMembers) -> MemberPlan:
+    async def _change(self, request: ChangeMembers) -> MemberPlan:
         self._deps.dispatcher.require_master()
-        plan = self._planned(asked)
+        plan = self._planned(request)
         if plan.missing:
             raise Refused(f"No member runs at {', '.join(plan.missing)}: start it first", 1000)
         if plan.after != plan.before:
             try:
-                await self._membership.change(plan.after, printable(asked.asked_by, 100))
+                await self._membership.change(plan.after, printable(request.asked_by, 100))
             except WrongRevision as error:
                 raise Refused(
                     "The members were changed by another command: see the new list", 1000
@@ -65,7 +65,7 @@ class MemberCommands:
         return plan
 
     @handler
-    async def _members(self, asked: ShowMembers) -> MemberProgress:
+    async def _members(self, request: ShowMembers) -> MemberProgress:
         self._deps.dispatcher.require_master()
         membership = self._membership
         return MemberProgress(
@@ -75,11 +75,11 @@ class MemberCommands:
             fault=membership.fault(),
         )
 
-    def _planned(self, asked: PlanMembers | ChangeMembers) -> MemberPlan:
+    def _planned(self, request: PlanMembers | ChangeMembers) -> MemberPlan:
         config = self._deps.config.cluster
         if not config.present or config.disabled:
             raise Refused("This node is alone: it has no cluster whose members could change", 1000)
-        change = MemberChange(join=asked.join, leave=asked.leave)
+        change = MemberChange(join=request.join, leave=request.leave)
         if wrong := [each for each in change.join if not is_host(each)]:
             raise Refused(f"{', '.join(map(repr, wrong))}: no address of a node", 1000)
         return members.plan_change(

@@ -20,7 +20,7 @@ from garrison.coordination.link import BucketEntry, Removed
 from garrison.coordination.peers_client import CountedPeer, EnginePeers
 from garrison.coordination.presence import Presence
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, GarrisonError, PeerError, Refused, StoreError
+from garrison.core.errors import CoordinationError, GarrisonError, PeerError, Refused, StoreError
 from garrison.core.files import write_atomic
 from garrison.core.log import ClusterAdapter
 from garrison.core.tasks import Stop, every, follow
@@ -170,14 +170,14 @@ class Membership:
                 return
             try:
                 await self._take_step(step)
-            except FabricError as error:
+            except CoordinationError as error:
                 self._note(Wait(str(error)))
                 return
 
     async def _next_step(self) -> members.Step | None:
         try:
             streams, peers = await self._deps.link.streams(), await self._peers()
-        except FabricError as error:
+        except CoordinationError as error:
             return Wait(f"the engine does not report which members store its data: {error}")
         return members.next_step(self._current, self._deps.presence.nodes(), streams, peers)
 

@@ -21,7 +21,7 @@ from garrison.cluster.network.survey_client import survey_members, with_agent_po
 from garrison.cluster.status.commands import clock_offset
 from garrison.config.model import ManagerConfig
 from garrison.coordination.client import EngineLink
-from garrison.coordination.dispatcher import ask_over, gather_answers
+from garrison.coordination.dispatcher import call_node, gather_answers
 from garrison.coordination.identity.certificates import IdentityFiles
 from garrison.coordination.nats.probe_client import STEP_TIMEOUT_S, Prober, Reach, try_port
 from garrison.coordination.session import CONNECT_TIMEOUT_S
@@ -60,7 +60,7 @@ async def _examine(
             if is_stopped := stack.enter_context(stand_in(cluster.port)):
                 stack.enter_context(stand_in(cluster.engine_port))
             else:
-                probe = await asyncio.to_thread(prober.ask_engine, local, cluster.port)
+                probe = await asyncio.to_thread(prober.probe_engine, local, cluster.port)
                 own = replace(own, faults=[*own.faults, *_own_port_faults(probe.reach, cluster.port)])
                 engines |= {probe.node: local} if probe.node else {}
         is_restricted = placement.bundle is not None and placement.bundle.is_issued
@@ -103,16 +103,16 @@ async def _connected(
 async def _ask_nodes(own: Survey, members: Mapping[str, EngineLink], clock: Clock) -> Examination:
     """Ask each member through its own engine, and then the nodes that the members know."""
     first = await gather_answers(
-        {node: ask_over(link, node, SurveyNetwork()) for node, link in members.items()}
+        {node: call_node(link, node, SurveyNetwork()) for node, link in members.items()}
     )
     known = {node.name: members[member] for member, survey in first.answers.items() for node in survey.live}
     second = await gather_answers(
-        {node: ask_over(link, node, SurveyNetwork()) for node, link in known.items() if node not in members}
+        {node: call_node(link, node, SurveyNetwork()) for node, link in known.items() if node not in members}
     )
     links = {**known, **members}
     surveys = {**first.answers, **second.answers}
     clocks = await gather_answers(
-        {node: clock_offset(partial(ask_over, links[node], node), clock) for node in surveys}
+        {node: clock_offset(partial(call_node, links[node], node), clock) for node in surveys}
     )
     failures = {**clocks.failures, **first.failures, **second.failures}
     return Examination(

@@ -29,7 +29,7 @@ from garrison.coordination.identity.certificates import (
 from garrison.coordination.nats.probe_client import Prober, Reach
 from garrison.coordination.nats.server import has_replicated_data
 from garrison.core.entropy import Entropy
-from garrison.core.errors import ConfigError, Fault, PeerError
+from garrison.core.errors import ConfigError, Diagnostic, PeerError
 from garrison.core.listener import all_addresses
 
 
@@ -163,7 +163,7 @@ def _own_entry(cluster: ClusterConfig, home: Home, listens_on: str, view: HostVi
 
 
 def _contradiction(home: Home, cluster: ClusterConfig, option: str, found: str, expected: str) -> ConfigError:
-    fault = Fault(path=str(home.conf), line=cluster.line_of(option), found=found, expected=expected)
+    fault = Diagnostic(path=str(home.conf), line=cluster.line_of(option), found=found, expected=expected)
     return ConfigError([fault])
 
 
@@ -171,7 +171,7 @@ def _demand_no_other_node(placement: Placement, home: Home, entropy: Entropy) ->
     """A node that has the `<advertised_addr>` of another one would start a second engine under the same entry."""
     cluster = placement.cluster
     with temporary_identity(placement, entropy) as files:
-        other = Prober(files).ask_engine(placement.address, cluster.port).node
+        other = Prober(files).probe_engine(placement.address, cluster.port).node
     if other not in ("", cluster.node_name):
         found = f"<advertised_addr> is {placement.address}, but the node {other} answers there"
         raise _contradiction(
@@ -185,7 +185,7 @@ def _place_by_asking(placement: Placement, entropy: Entropy) -> Placement:
     with temporary_identity(placement, entropy) as files:
         prober = Prober(files)
     with prober.standing_in(stand_in_address(placement), cluster.port, token) as is_standing_in:
-        probes = in_parallel(lambda entry: prober.ask_engine(entry, cluster.port), placement.members)
+        probes = in_parallel(lambda entry: prober.probe_engine(entry, cluster.port), placement.members)
     own_name = token if is_standing_in else cluster.node_name  # then this node's engine runs already
     if own := next((entry for entry, probe in probes.items() if probe.node == own_name), None):
         return replace(placement, own=own, address=own, follows_route=False, unanswered=(), is_final=True)
@@ -240,8 +240,8 @@ def _read_bundle(home: Home, cluster: ClusterConfig) -> IdentityBundle:
     return bundle
 
 
-def _fault(home: Home, cluster: ClusterConfig, found: str, expected: str) -> Fault:
-    return Fault(path=str(home.root / str(cluster.identity)), line=0, found=found, expected=expected)
+def _fault(home: Home, cluster: ClusterConfig, found: str, expected: str) -> Diagnostic:
+    return Diagnostic(path=str(home.root / str(cluster.identity)), line=0, found=found, expected=expected)
 
 
 def _own_key(home: Home, entropy: Entropy) -> str:

@@ -11,7 +11,7 @@ from msgspec import Meta
 
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.nats.probe_client import PortProbe
-from garrison.core.rpc import Question, Via, row
+from garrison.core.rpc import Request, Via, rpc
 
 SURVEY_WITHIN_S = 40.0
 """Time for a node's survey, in which names may time out and then every step of a probe."""
@@ -56,6 +56,6 @@ class Survey:
     """The nodes that belong to the cluster and are not connected."""
 
 
-@row("survey_network", Via.CALL, SURVEY_WITHIN_S)
-class SurveyNetwork(Question[Survey], frozen=True):
+@rpc("survey_network", Via.CALL, SURVEY_WITHIN_S)
+class SurveyNetwork(Request[Survey], frozen=True):
     """Return the asked node's survey. It probes only its own `<nodes>` and the nodes that it knows."""

@@ -61,7 +61,7 @@ def _probe(ports: Sequence[_Port], resolved: Mapping[str, Sequence[str]], prober
         (_, use, port), address = place
         if use in (PortUse.AGENTS, PortUse.ENROLLMENT):
             return try_port(address, port)
-        return prober.ask_engine(address, port, with_pings=use is PortUse.NODES)
+        return prober.probe_engine(address, port, with_pings=use is PortUse.NODES)
 
     probes = in_parallel(probe_one, [(port, address) for port in ports for address in resolved[port[0]]])
     return [Path(target, use, probe) for ((target, use, _), _), probe in probes.items()]

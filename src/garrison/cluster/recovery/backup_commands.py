@@ -9,7 +9,7 @@ from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.rpc.recovery import ExportRegistry, ImportAgents, ImportOutcome, RegistryExport
 from garrison.coordination.dispatcher import handler
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, Refused, StoreError
+from garrison.core.errors import CoordinationError, Refused, StoreError
 from garrison.core.tasks import Stop, pause
 from garrison.registry.importing import ImportPlan
 from garrison.registry.keys_view import client_keys_text
@@ -42,7 +42,7 @@ class BackupCommands:
         return [text for text in (self.fault, self.left) if text]
 
     @handler
-    async def _export_registry(self, asked: ExportRegistry) -> RegistryExport:
+    async def _export_registry(self, request: ExportRegistry) -> RegistryExport:
         agents = self._deps.registry.records()
         cluster = self._deps.config.cluster
         return RegistryExport(
@@ -53,8 +53,8 @@ class BackupCommands:
         )
 
     @handler
-    async def _take_over(self, asked: ImportAgents) -> ImportOutcome:
-        is_tried = asked.is_tried
+    async def _take_over(self, request: ImportAgents) -> ImportOutcome:
+        is_tried = request.is_tried
         async with self._lock:
             takeover = await asyncio.to_thread(load_takeover, self._deps.home)
             if takeover is None:
@@ -83,7 +83,7 @@ class BackupCommands:
                     await self._take_found()
                 self.fault = ""
                 return
-            except (FabricError, StoreError) as error:
+            except (CoordinationError, StoreError) as error:
                 self.fault = f"agents of another key file are not taken over yet: {error}"
                 log.error("%s; the agents' ports stay closed until then", self.fault)
                 await pause(self._clock, RETRY_S, stop)

@@ -41,7 +41,7 @@ from garrison.coordination.identity.restricted_node_store import RestrictedNodeS
 from garrison.coordination.table_id import TableCopy, renew_table
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.errors import FabricError, GarrisonError, KeyTaken, Refused, StoreError
+from garrison.core.errors import CoordinationError, GarrisonError, KeyTaken, Refused, StoreError
 from garrison.core.rpc import Acknowledged
 from garrison.filesync.manifest import COMPLETE
 from garrison.registry.recovery_store import plan_from, write_back
@@ -121,11 +121,11 @@ class RecoveryCommands:
         }
 
     @handler
-    async def _recover(self, asked: RecoverCluster) -> RecoveryOutcome:
+    async def _recover(self, request: RecoverCluster) -> RecoveryOutcome:
         if not self._may_write:
             raise Refused("This node has an issued identity: ask a node that holds the key", 4000)
         answers, silent = await self._snapshots()
-        recovery = _Recovery(asked, list(answers.values()))
+        recovery = _Recovery(request, list(answers.values()))
         await self._carry_out(recovery)
         return RecoveryOutcome(
             snapshots=recovery.snapshots,
@@ -136,7 +136,7 @@ class RecoveryCommands:
             agents=recovery.agents,
             files=recovery.files,
             pushed=max((snapshot.pushed for snapshot in recovery.snapshots), default=0),
-            late=[] if asked.is_tried else await self._wait(),
+            late=[] if request.is_tried else await self._wait(),
         )
 
     async def _carry_out(self, recovery: _Recovery) -> None:
@@ -236,12 +236,12 @@ class RecoveryCommands:
             for node_info in self._deps.presence.nodes()
             if not self._restricted_nodes.of_node(node_info.name)
         ]
-        return await self._deps.dispatcher.ask_all(names, ShowOwnSnapshot())
+        return await self._deps.dispatcher.call_all(names, ShowOwnSnapshot())
 
     # -- on the node with the snapshot ----------------------------------------------------------------------------
 
     @handler
-    async def _own_snapshot(self, asked: ShowOwnSnapshot) -> Snapshot:
+    async def _own_snapshot(self, request: ShowOwnSnapshot) -> Snapshot:
         registry, shared = self._deps.registry, self._deps.shared
         agents, users = registry.sync.copy(), self._users()
         copies = {
@@ -266,17 +266,17 @@ class RecoveryCommands:
         )
 
     @handler
-    async def _own_pushed(self, asked: ShowOwnPushed) -> PushedCopy:
+    async def _own_pushed(self, request: ShowOwnPushed) -> PushedCopy:
         return await self._pushed.copy()
 
     @handler
-    async def _restore_agents(self, asked: RestoreAgents) -> RestoredAgents:
+    async def _restore_agents(self, request: RestoreAgents) -> RestoredAgents:
         try:
             bucket, records = await self._deps.link.bucket("agents"), self._deps.registry.records()
-            plan = await (plan_from if asked.is_tried else write_back)(
+            plan = await (plan_from if request.is_tried else write_back)(
                 bucket, records, self._deps.registry.sync.copy()
             )
-        except FabricError as error:
+        except CoordinationError as error:
             raise self._failed(error) from error
         return RestoredAgents(
             restored=sum(not agent.removed for agent in plan.add),
@@ -287,22 +287,22 @@ class RecoveryCommands:
         )
 
     @handler
-    async def _restore_files(self, asked: RestoreFiles) -> RestoredFiles:
+    async def _restore_files(self, request: RestoreFiles) -> RestoredFiles:
         try:
-            return RestoredFiles(restored=await self._deps.shared.publish_all(is_tried=asked.is_tried))
-        except (FabricError, StoreError) as error:
+            return RestoredFiles(restored=await self._deps.shared.publish_all(is_tried=request.is_tried))
+        except (CoordinationError, StoreError) as error:
             raise self._failed(error) from error
 
     @handler
-    async def _restore_users(self, asked: RestoreUsers) -> Acknowledged:
+    async def _restore_users(self, request: RestoreUsers) -> Acknowledged:
         return await self._with_users(lambda users: users.restore())
 
     @handler
-    async def _give_up_users(self, asked: GiveUpUsers) -> Acknowledged:
+    async def _give_up_users(self, request: GiveUpUsers) -> Acknowledged:
         return await self._with_users(lambda users: users.give_up())
 
     @handler
-    async def _export_users(self, asked: ExportUsers) -> UsersExport:
+    async def _export_users(self, request: ExportUsers) -> UsersExport:
         """A node without the API has no copy, so it reads the engine."""
         if (users := self._users()) is not None and (document := users.export()):
             return UsersExport(document.decode())
@@ -312,19 +312,19 @@ class RecoveryCommands:
         return UsersExport(entry.value.decode() if entry is not None else "")
 
     @handler
-    async def _import_users(self, asked: ImportUsers) -> ImportedUsers:
+    async def _import_users(self, request: ImportUsers) -> ImportedUsers:
         if (users := self._users()) is None:
             raise Refused("This node has no API", 1000)
         try:
-            return await users.import_saved(is_tried=asked.is_tried, is_replacing=asked.is_replacing)
-        except (FabricError, StoreError) as error:
+            return await users.import_saved(is_tried=request.is_tried, is_replacing=request.is_replacing)
+        except (CoordinationError, StoreError) as error:
             raise self._failed(error) from error
 
     async def _with_users(self, work: Callable[[Users], Awaitable[None]]) -> Acknowledged:
         try:
             if (users := self._users()) is not None:
                 await work(users)
-        except FabricError as error:
+        except CoordinationError as error:
             raise self._failed(error) from error
         return Acknowledged()
 
@@ -333,7 +333,7 @@ class RecoveryCommands:
         return Refused(f"{self._deps.link.node_name}: {error}: run the command again", 3018)
 
     @handler
-    async def _accept_removals(self, asked: AcceptRemovals) -> Acknowledged:
+    async def _accept_removals(self, request: AcceptRemovals) -> Acknowledged:
         if self._deps.lease.is_held():
             await self._deps.shared.accept_removals()
         return Acknowledged()

@@ -8,7 +8,7 @@ from typing import Annotated
 from msgspec import Meta, Struct, field
 
 from garrison.core.errors import Refused
-from garrison.core.rpc import Acknowledged, Document, PlainNames, Question, Via, row, text_limit
+from garrison.core.rpc import Acknowledged, Document, PlainNames, Request, Via, rpc, text_limit
 from garrison.ingest.ports import AgentTraffic
 
 REQUEST_WITHIN_S = 70.0
@@ -44,8 +44,8 @@ class ListedAgent(Struct, frozen=True):
     node: str | None
 
 
-@row("agents", Via.SOCKET)
-class ListAgents(Question[Sequence[ListedAgent]], frozen=True):
+@rpc("agents", Via.SOCKET)
+class ListAgents(Request[Sequence[ListedAgent]], frozen=True):
     """Return the agents on one of `nodes` with one of `statuses`; an empty list does not filter."""
 
     nodes: PlainNames = ()
@@ -63,8 +63,8 @@ class AgentDetails(ListedAgent, frozen=True):
     synced: bool = True
 
 
-@row("agent", Via.SOCKET)
-class ShowAgent(Question[AgentDetails], frozen=True):
+@rpc("agent", Via.SOCKET)
+class ShowAgent(Request[AgentDetails], frozen=True):
     """Return one agent, or the manager as agent 000."""
 
     id: AgentId
@@ -76,8 +76,8 @@ class KeyLine(Struct, frozen=True):
     line: str
 
 
-@row("agent_line", Via.SOCKET)
-class ShowKeyLine(Question[KeyLine], frozen=True):
+@rpc("agent_line", Via.SOCKET)
+class ShowKeyLine(Request[KeyLine], frozen=True):
     """Return the agent's key."""
 
     id: AgentId
@@ -97,8 +97,8 @@ class AddedAgent(Struct, frozen=True):
     key: str
 
 
-@row("add_agent", Via.SOCKET)
-class AddAgent(Question[AddedAgent], frozen=True):
+@rpc("add_agent", Via.SOCKET)
+class AddAgent(Request[AddedAgent], frozen=True):
     """Register an agent. Without `force` it replaces no other agent."""
 
     name: Annotated[str, text_limit(256)]
@@ -108,8 +108,8 @@ class AddAgent(Question[AddedAgent], frozen=True):
     force: ReplaceAfter | None = None
 
 
-@row("remove_agent", Via.SOCKET)
-class RemoveAgent(Question[Acknowledged], frozen=True):
+@rpc("remove_agent", Via.SOCKET)
+class RemoveAgent(Request[Acknowledged], frozen=True):
     """Remove an agent; with `purge` also its entry in `client.keys`."""
 
     id: AgentId
@@ -123,29 +123,29 @@ class OrderOutcome(Struct, frozen=True):
     missed: Sequence[str]
 
 
-class OrderToAgents(Question[OrderOutcome], kw_only=True, frozen=True):
+class OrderToAgents(Request[OrderOutcome], kw_only=True, frozen=True):
     """An order without an answer of the agent. `id` is one agent or `all`; `ids` replaces it with many agents."""
 
     id: AgentId = ""
     ids: Annotated[Sequence[AgentId], Meta(max_length=MAX_ORDERED_AGENTS)] | None = None
 
 
-@row("restart_agent", Via.SOCKET)
+@rpc("restart_agent", Via.SOCKET)
 class RestartAgents(OrderToAgents, frozen=True):
     """Restart agents."""
 
 
-@row("scan_agent", Via.SOCKET)
+@rpc("scan_agent", Via.SOCKET)
 class ScanAgents(OrderToAgents, frozen=True):
     """Start a file integrity scan on agents."""
 
 
-@row("reconnect_agent", Via.SOCKET)
+@rpc("reconnect_agent", Via.SOCKET)
 class ReconnectAgents(OrderToAgents, frozen=True):
     """Make agents connect anew."""
 
 
-@row("respond", Via.SOCKET)
+@rpc("respond", Via.SOCKET)
 class BlockAddress(OrderToAgents, frozen=True):
     """Run a configured active response against an IP address."""
 
@@ -153,7 +153,7 @@ class BlockAddress(OrderToAgents, frozen=True):
     ip: Annotated[str, text_limit(80)]
 
 
-@row("order_response", Via.SOCKET)
+@rpc("order_response", Via.SOCKET)
 class OrderResponse(OrderToAgents, frozen=True):
     """Run a response of `ar.conf`, or a script as `!name`, with the caller's arguments and alert."""
 
@@ -169,8 +169,8 @@ class ListedResponse(Struct, frozen=True):
     command: str
 
 
-@row("responses", Via.SOCKET)
-class ListResponses(Question[Sequence[ListedResponse]], frozen=True):
+@rpc("responses", Via.SOCKET)
+class ListResponses(Request[Sequence[ListedResponse]], frozen=True):
     """Return the configured active responses."""
 
 
@@ -180,8 +180,8 @@ class RelayedReply(Struct, frozen=True):
     answer: str
 
 
-@row("request_agent", Via.SOCKET)
-class AskAgent(Question[RelayedReply], frozen=True):
+@rpc("request_agent", Via.SOCKET)
+class AskAgent(Request[RelayedReply], frozen=True):
     """Send a request to the module `target` of an agent on any node."""
 
     id: AgentId
@@ -189,19 +189,19 @@ class AskAgent(Question[RelayedReply], frozen=True):
     payload: Annotated[str, text_limit(60_000)]
 
 
-@row("send_request", Via.CALL, REQUEST_WITHIN_S)
+@rpc("send_request", Via.CALL, REQUEST_WITHIN_S)
 class AskOwnAgent(AskAgent, frozen=True):
     """Send the request to an agent that is connected to the asked node."""
 
 
-@row("agent_traffic", Via.SOCKET)
-class ShowAgentTraffic(Question[AgentTraffic], frozen=True):
+@rpc("agent_traffic", Via.SOCKET)
+class ShowAgentTraffic(Request[AgentTraffic], frozen=True):
     """Return the numbers of messages on the present connection of an agent, on any node."""
 
     id: AgentId
 
 
-@row("own_agent_traffic", Via.CALL)
+@rpc("own_agent_traffic", Via.CALL)
 class ShowOwnAgentTraffic(ShowAgentTraffic, frozen=True):
     """Return the same for an agent that is connected to the asked node."""
 
@@ -212,8 +212,8 @@ class SentToAgents(Struct, frozen=True):
     sent: Sequence[str]
 
 
-@row("send_controls", Via.CALL)
-class SendToOwnAgents(Question[SentToAgents], frozen=True):
+@rpc("send_controls", Via.CALL)
+class SendToOwnAgents(Request[SentToAgents], frozen=True):
     """Send a control message, as Latin-1 text, to agents that are connected to the asked node."""
 
     ids: Annotated[Sequence[AgentId], Meta(max_length=MAX_IN_A_CALL)]
@@ -226,8 +226,8 @@ class ReleaseOutcome(Struct, frozen=True):
     free: bool
 
 
-@row("release", Via.CALL)
-class ReleaseAgent(Question[ReleaseOutcome], frozen=True):
+@rpc("release", Via.CALL)
+class ReleaseAgent(Request[ReleaseOutcome], frozen=True):
     """Return whether another node may take the agent."""
 
     id: AgentId

@@ -15,7 +15,7 @@ from garrison.cluster.settings.versions import (
     PushedText,
     UsedVersion,
 )
-from garrison.core.rpc import Name, PlainNames, Question, SignedQuestion, Via, row, text_limit
+from garrison.core.rpc import Name, PlainNames, Request, SignedRequest, Via, rpc, text_limit
 
 CHECKED_WITHIN_S = 15.0
 """Time for a node to check a text."""
@@ -36,8 +36,8 @@ class PushOutcome(Struct, frozen=True):
     needs_restart: Mapping[str, Sequence[str]]
 
 
-@row("config_push", Via.SOCKET)
-class PushConfig(SignedQuestion[PushOutcome], frozen=True):
+@rpc("config_push", Via.SOCKET)
+class PushConfig(SignedRequest[PushOutcome], frozen=True):
     """Push a text to all nodes, or to `nodes`. Answer when every live node uses it; `Refused` has all faults."""
 
     text: PushedText = ""
@@ -47,15 +47,15 @@ class PushConfig(SignedQuestion[PushOutcome], frozen=True):
     dry_run: bool = False
 
 
-@row("config_rollback", Via.SOCKET)
-class RollBackConfig(SignedQuestion[PushOutcome], frozen=True, omit_defaults=True):
+@rpc("config_rollback", Via.SOCKET)
+class RollBackConfig(SignedRequest[PushOutcome], frozen=True, omit_defaults=True):
     """Store an earlier version under a new number; by default the one before the last push. It may be repeated."""
 
     version: int | None = None
     message: _Message = ""
 
 
-@row("config_push", Via.CALL, PUSHED_WITHIN_S)
+@rpc("config_push", Via.CALL, PUSHED_WITHIN_S)
 class StoreConfig(PushConfig, frozen=True):
     """A push or a rollback as the master gets it. `who` is the account and its node."""
 
@@ -63,16 +63,16 @@ class StoreConfig(PushConfig, frozen=True):
     back_to: int | None = None
 
 
-@row("config_check", Via.CALL, CHECKED_WITHIN_S)
-class CheckConfig(Question[ConfigCheckResult], frozen=True):
+@rpc("config_check", Via.CALL, CHECKED_WITHIN_S)
+class CheckConfig(Request[ConfigCheckResult], frozen=True):
     """Return the faults that the text for all nodes and the asked node's `own` text would have there."""
 
     text: PushedText
     own: PushedText = ""
 
 
-@row("config_taken", Via.CALL)
-class ShowUsedVersion(Question[UsedVersion], frozen=True):
+@rpc("config_taken", Via.CALL)
+class ShowUsedVersion(Request[UsedVersion], frozen=True):
     """Return the version that the asked node uses."""
 
 
@@ -88,13 +88,13 @@ class ListedVersion(Struct, frozen=True):
     text: None = None
 
 
-@row("config_history", Via.SOCKET)
-class ListConfigVersions(Question[Sequence[ListedVersion]], frozen=True):
+@rpc("config_history", Via.SOCKET)
+class ListConfigVersions(Request[Sequence[ListedVersion]], frozen=True):
     """Return all stored versions, the newest first."""
 
 
-@row("config_show", Via.SOCKET)
-class ShowConfig(Question[ConfigVersion], frozen=True, omit_defaults=True):
+@rpc("config_show", Via.SOCKET)
+class ShowConfig(Request[ConfigVersion], frozen=True, omit_defaults=True):
     """Return one version; by default the newest."""
 
     version: int | None = None
@@ -106,21 +106,21 @@ class VersionDifference(Struct, frozen=True):
     text: str
 
 
-@row("config_diff", Via.SOCKET)
-class CompareVersions(Question[VersionDifference], frozen=True, omit_defaults=True):
+@rpc("config_diff", Via.SOCKET)
+class CompareVersions(Request[VersionDifference], frozen=True, omit_defaults=True):
     """Return the difference of two versions; by default of the newest and the one before."""
 
     old: int | None = None
     new: int | None = None
 
 
-@row("drift", Via.SOCKET)
-class ShowDrift(Question[Drift], frozen=True):
+@rpc("drift", Via.SOCKET)
+class ShowDrift(Request[Drift], frozen=True):
     """Return all differences between the live nodes."""
 
 
-@row("own_settings", Via.CALL)
-class ShowOwnSettings(Question[NodeSettings], frozen=True):
+@rpc("own_settings", Via.CALL)
+class ShowOwnSettings(Request[NodeSettings], frozen=True):
     """Return the asked node's settings. `nonce` has 16 to 32 bytes in hex, and is the key for the HMACs of secrets."""
 
     nonce: Annotated[str, Meta(pattern=r"\A([0-9a-fA-F]{2}){16,32}\Z")]
@@ -135,8 +135,8 @@ class FileDifference(Struct, frozen=True):
     diff: str
 
 
-@row("drift_diff", Via.SOCKET)
-class CompareFile(Question[FileDifference], frozen=True):
+@rpc("drift_diff", Via.SOCKET)
+class CompareFile(Request[FileDifference], frozen=True):
     """Return the changes that would make the file of `node` equal to the expected one."""
 
     node: Name
@@ -149,8 +149,8 @@ class OwnFile(Struct, frozen=True):
     text: str | None
 
 
-@row("own_file", Via.CALL)
-class ShowOwnFile(Question[OwnFile], frozen=True):
+@rpc("own_file", Via.CALL)
+class ShowOwnFile(Request[OwnFile], frozen=True):
     """Return a shared file or a configuration file of the asked node."""
 
     file: _Path

@@ -7,12 +7,12 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, Struct, field
 
-from garrison.cluster.audit.changes import JournalEntry
+from garrison.cluster.audit.changes import AuditEntry
 from garrison.cluster.rpc.agents import AgentId
 from garrison.cluster.status.lost_agents import StrandedAgents
 from garrison.coordination.lease import LEASE_S
 from garrison.coordination.terms import MasterTerm
-from garrison.core.rpc import ANSWER_WITHIN_S, Name, Question, Via, row
+from garrison.core.rpc import ANSWER_WITHIN_S, Name, Request, Via, rpc
 
 MASTER_ANSWERS_WITHIN_S = 15.0
 """Time for the master to store a change."""
@@ -27,8 +27,8 @@ MAX_REFUSED_S = 3600
 """Longest time that a node may refuse a moved agent."""
 
 
-@row("terms", Via.SOCKET)
-class ListTerms(Question[Sequence[MasterTerm]], frozen=True):
+@rpc("terms", Via.SOCKET)
+class ListTerms(Request[Sequence[MasterTerm]], frozen=True):
     """Return the last terms of masters, the newest first."""
 
 
@@ -39,21 +39,21 @@ class MasterChange(Struct, frozen=True):
     master: Name
 
 
-@row("step_down", Via.SOCKET)
-class StepDown(Question[MasterChange], frozen=True):
+@rpc("step_down", Via.SOCKET)
+class StepDown(Request[MasterChange], frozen=True):
     """Make the master hand over, and answer when another node is the master."""
 
     former: Name | None = field(default=None, name="from")
     """The master that shall hand over. A repeated call after a lost answer therefore changes nothing."""
 
 
-@row("step_down", Via.CALL, HAND_OVER_WITHIN_S + ANSWER_WITHIN_S)
+@rpc("step_down", Via.CALL, HAND_OVER_WITHIN_S + ANSWER_WITHIN_S)
 class HandOverLease(StepDown, frozen=True):
     """The same question to the master, after the asked node has named it."""
 
 
-@row("promote", Via.MASTER, HAND_OVER_WITHIN_S + ANSWER_WITHIN_S)
-class PromoteNode(Question[MasterChange], frozen=True):
+@rpc("promote", Via.MASTER, HAND_OVER_WITHIN_S + ANSWER_WITHIN_S)
+class PromoteNode(Request[MasterChange], frozen=True):
     """Make a candidate the master. Nothing changes when it is the master already."""
 
     node: Name
@@ -66,8 +66,8 @@ class DrainOutcome(Struct, frozen=True):
     was_drained: bool
 
 
-@row("drain", Via.MASTER, MASTER_ANSWERS_WITHIN_S)
-class DrainNode(Question[DrainOutcome], frozen=True):
+@rpc("drain", Via.MASTER, MASTER_ANSWERS_WITHIN_S)
+class DrainNode(Request[DrainOutcome], frozen=True):
     """Close a node to new agents and move its own away; without `force` the other nodes must have room for them."""
 
     node: Name
@@ -80,8 +80,8 @@ class UndrainOutcome(DrainOutcome, frozen=True):
     is_live: bool
 
 
-@row("undrain", Via.MASTER, MASTER_ANSWERS_WITHIN_S)
-class UndrainNode(Question[UndrainOutcome], frozen=True):
+@rpc("undrain", Via.MASTER, MASTER_ANSWERS_WITHIN_S)
+class UndrainNode(Request[UndrainOutcome], frozen=True):
     """Open a node to agents again."""
 
     node: Name
@@ -108,15 +108,15 @@ class DrainProgress(Struct, kw_only=True, frozen=True):
     is_master: bool = False
 
 
-@row("drain_progress", Via.SOCKET)
-class ShowDrain(Question[DrainProgress], frozen=True):
+@rpc("drain_progress", Via.SOCKET)
+class ShowDrain(Request[DrainProgress], frozen=True):
     """Return the progress of a drain, as the drained node reports it."""
 
     node: Name
 
 
-@row("drain_progress", Via.CALL)
-class ShowOwnDrain(Question[DrainProgress], frozen=True):
+@rpc("drain_progress", Via.CALL)
+class ShowOwnDrain(Request[DrainProgress], frozen=True):
     """Return the progress of the asked node's drain."""
 
 
@@ -147,8 +147,8 @@ class RebalancePreview(Struct, kw_only=True, frozen=True):
     running: bool = False
 
 
-@row("rebalance", Via.MASTER)
-class Rebalance(Question[RebalancePreview], frozen=True):
+@rpc("rebalance", Via.MASTER)
+class Rebalance(Request[RebalancePreview], frozen=True):
     """Start to move agents until the nodes are within `tolerance` percent. With `dry_run`, only return the plan."""
 
     dry_run: bool = False
@@ -166,8 +166,8 @@ class RebalanceProgress(Struct, kw_only=True, frozen=True):
     master: str = ""
 
 
-@row("rebalance_progress", Via.MASTER)
-class ShowRebalance(Question[RebalanceProgress], frozen=True):
+@rpc("rebalance_progress", Via.MASTER)
+class ShowRebalance(Request[RebalanceProgress], frozen=True):
     """Return the progress of the balancing that was requested."""
 
 
@@ -177,8 +177,8 @@ class MovedAgents(Struct, frozen=True):
     moved: Sequence[str]
 
 
-@row("move_agents", Via.CALL)
-class MoveOwnAgents(Question[MovedAgents], frozen=True):
+@rpc("move_agents", Via.CALL)
+class MoveOwnAgents(Request[MovedAgents], frozen=True):
     """Ask agents to leave the asked node, and refuse them for some time."""
 
     ids: Annotated[Sequence[AgentId], Meta(max_length=MAX_MOVED)]
@@ -221,10 +221,10 @@ class FailoverReport(Struct, frozen=True):
     terms: Sequence[MasterTerm] | None
     drains: Sequence[ListedDrain] | None
     balance: BalanceReport | None
-    events: Sequence[JournalEntry] | None
+    events: Sequence[AuditEntry] | None
     unknown: Mapping[str, str]
 
 
-@row("failover", Via.SOCKET)
-class ShowFailover(Question[FailoverReport], frozen=True):
+@rpc("failover", Via.SOCKET)
+class ShowFailover(Request[FailoverReport], frozen=True):
     """Return everything about moving masters and agents, even while a node is down."""

@@ -8,7 +8,7 @@ from typing import Annotated
 from msgspec import Struct
 
 from garrison.cluster.rpc.agents import AgentId
-from garrison.core.rpc import Acknowledged, Question, SignedQuestion, Via, row, text_limit
+from garrison.core.rpc import Acknowledged, Request, SignedRequest, Via, rpc, text_limit
 
 GroupName = Annotated[str, text_limit(255)]
 
@@ -20,8 +20,8 @@ class ListedGroup(Struct, frozen=True):
     count: int
 
 
-@row("groups", Via.SOCKET)
-class ListGroups(Question[Sequence[ListedGroup]], frozen=True):
+@rpc("groups", Via.SOCKET)
+class ListGroups(Request[Sequence[ListedGroup]], frozen=True):
     """Return all groups."""
 
 
@@ -33,20 +33,20 @@ class GroupMember(Struct, frozen=True):
     groups: Sequence[str]
 
 
-@row("group_members", Via.SOCKET)
-class ListMemberships(Question[Sequence[GroupMember]], frozen=True):
+@rpc("group_members", Via.SOCKET)
+class ListMemberships(Request[Sequence[GroupMember]], frozen=True):
     """Return the groups of every agent."""
 
 
-@row("group_agents", Via.SOCKET)
-class ListGroupAgents(Question[Sequence[GroupMember]], frozen=True):
+@rpc("group_agents", Via.SOCKET)
+class ListGroupAgents(Request[Sequence[GroupMember]], frozen=True):
     """Return the agents of one group."""
 
     group: GroupName
 
 
-@row("agent_groups", Via.SOCKET)
-class ShowMembership(Question[GroupMember], frozen=True):
+@rpc("agent_groups", Via.SOCKET)
+class ShowMembership(Request[GroupMember], frozen=True):
     """Return the groups of one agent."""
 
     id: AgentId
@@ -59,8 +59,8 @@ class SentFile(Struct, frozen=True):
     md5: str
 
 
-@row("group_files", Via.SOCKET)
-class ListGroupFiles(Question[Sequence[SentFile]], frozen=True):
+@rpc("group_files", Via.SOCKET)
+class ListGroupFiles(Request[Sequence[SentFile]], frozen=True):
     """Return the shared files of one group."""
 
     group: GroupName
@@ -73,8 +73,8 @@ class LeftOutFile(Struct, frozen=True):
     why: str
 
 
-@row("group_left_out", Via.SOCKET)
-class ListLeftOutFiles(Question[Sequence[LeftOutFile]], frozen=True):
+@rpc("group_left_out", Via.SOCKET)
+class ListLeftOutFiles(Request[Sequence[LeftOutFile]], frozen=True):
     """Return the other files in the folder of one group."""
 
     group: GroupName
@@ -86,22 +86,22 @@ class GroupSync(Struct, frozen=True):
     synced: bool
 
 
-@row("group_synced", Via.SOCKET)
-class ShowGroupSync(Question[GroupSync], frozen=True):
+@rpc("group_synced", Via.SOCKET)
+class ShowGroupSync(Request[GroupSync], frozen=True):
     """Return the state of one agent's shared files."""
 
     id: AgentId
 
 
-@row("add_group", Via.MASTER, call_name="add_group_here")
-class AddGroup(SignedQuestion[Acknowledged], frozen=True):
+@rpc("add_group", Via.MASTER, call_name="add_group_here")
+class AddGroup(SignedRequest[Acknowledged], frozen=True):
     """Create a group."""
 
     group: GroupName
 
 
-@row("remove_group", Via.MASTER, call_name="remove_group_here")
-class RemoveGroup(Question[Acknowledged], frozen=True):
+@rpc("remove_group", Via.MASTER, call_name="remove_group_here")
+class RemoveGroup(Request[Acknowledged], frozen=True):
     """Remove a group, and take its agents out of it."""
 
     group: GroupName
@@ -113,8 +113,8 @@ class AssignedGroups(Struct, frozen=True):
     groups: Sequence[str]
 
 
-@row("assign_group", Via.SOCKET)
-class AssignGroup(Question[AssignedGroups], frozen=True):
+@rpc("assign_group", Via.SOCKET)
+class AssignGroup(Request[AssignedGroups], frozen=True):
     """Add an agent to a group; with `replace` the agent leaves all other groups."""
 
     id: AgentId
@@ -128,8 +128,8 @@ class UnassignedGroups(Struct, frozen=True):
     removed: Sequence[str]
 
 
-@row("unassign_group", Via.SOCKET)
-class UnassignGroup(Question[UnassignedGroups], frozen=True):
+@rpc("unassign_group", Via.SOCKET)
+class UnassignGroup(Request[UnassignedGroups], frozen=True):
     """Take an agent out of a group, or out of all groups."""
 
     id: AgentId

@@ -16,10 +16,10 @@ from garrison.core.rpc import (
     Acknowledged,
     Name,
     PlainNames,
-    Question,
-    SignedQuestion,
+    Request,
+    SignedRequest,
     Via,
-    row,
+    rpc,
     text_limit,
 )
 
@@ -40,16 +40,16 @@ _Key = Annotated[str, text_limit(64)]
 _Line = Annotated[str, Meta(pattern=r"\A[^\r\n]*\Z")]
 
 
-@row("plan_members", Via.MASTER, MASTER_ANSWERS_WITHIN_S)
-class PlanMembers(Question[MemberPlan], frozen=True):
+@rpc("plan_members", Via.MASTER, MASTER_ANSWERS_WITHIN_S)
+class PlanMembers(Request[MemberPlan], frozen=True):
     """Return the result of a change without making it. `join` has addresses, `leave` names or addresses."""
 
     join: _Hosts = ()
     leave: _Hosts = ()
 
 
-@row("change_members", Via.MASTER, MASTER_ANSWERS_WITHIN_S)
-class ChangeMembers(SignedQuestion[MemberPlan], frozen=True):
+@rpc("change_members", Via.MASTER, MASTER_ANSWERS_WITHIN_S)
+class ChangeMembers(SignedRequest[MemberPlan], frozen=True):
     """Make that change. A repeated call changes nothing."""
 
     asked_by: Name = field(default="?", name="who")
@@ -67,13 +67,13 @@ class MemberProgress(Struct, frozen=True):
     fault: str
 
 
-@row("members", Via.MASTER, MASTER_ANSWERS_WITHIN_S)
-class ShowMembers(Question[MemberProgress], frozen=True):
+@rpc("members", Via.MASTER, MASTER_ANSWERS_WITHIN_S)
+class ShowMembers(Request[MemberProgress], frozen=True):
     """Return the members, and the progress of their last change."""
 
 
-@row("dismiss", Via.SOCKET)
-class DismissNode(Question[Acknowledged], frozen=True):
+@rpc("dismiss", Via.SOCKET)
+class DismissNode(Request[Acknowledged], frozen=True):
     """Remove a node that is gone for good, so that searches and the status no longer expect it."""
 
     node: Name
@@ -87,8 +87,8 @@ class RotationOutcome(Struct, frozen=True):
     waiting: Sequence[str]
 
 
-@row("rotate_key", Via.SOCKET)
-class RotateKey(Question[RotationOutcome], frozen=True):
+@rpc("rotate_key", Via.SOCKET)
+class RotateKey(Request[RotationOutcome], frozen=True):
     """Give every node a new key, or finish an interrupted change. Without `key` it is a random one."""
 
     key: _Key = ""
@@ -96,22 +96,22 @@ class RotateKey(Question[RotationOutcome], frozen=True):
     force: bool = False
 
 
-@row("rotate_key", Via.CALL, ROTATED_WITHIN_S)
+@rpc("rotate_key", Via.CALL, ROTATED_WITHIN_S)
 class LeadRotation(RotateKey, frozen=True):
     """The same question to the master. `fresh` is the random key, so that a repeated call changes nothing twice."""
 
     fresh: _Key = ""
 
 
-@row("trust_key", Via.CALL, STEP_WITHIN_S)
-class TrustKey(Question[Acknowledged], frozen=True):
+@rpc("trust_key", Via.CALL, STEP_WITHIN_S)
+class TrustKey(Request[Acknowledged], frozen=True):
     """Step 1: accept the new key beside the present one."""
 
     key: _Key
 
 
-@row("use_key", Via.CALL, STEP_WITHIN_S)
-class UseKey(Question[Acknowledged], frozen=True):
+@rpc("use_key", Via.CALL, STEP_WITHIN_S)
+class UseKey(Request[Acknowledged], frozen=True):
     """Step 2: connect with the new key."""
 
     key: _Key
@@ -123,8 +123,8 @@ class KeyForgotten(Struct, frozen=True):
     settled: bool = True
 
 
-@row("forget_key", Via.CALL, STEP_WITHIN_S)
-class ForgetKey(Question[KeyForgotten], frozen=True):
+@rpc("forget_key", Via.CALL, STEP_WITHIN_S)
+class ForgetKey(Request[KeyForgotten], frozen=True):
     """Step 3: accept only the key in use."""
 
 
@@ -135,8 +135,8 @@ class IssuedIdentity(Struct, frozen=True):
     bundle: str
 
 
-@row("issue", Via.SOCKET)
-class IssueIdentity(Question[IssuedIdentity], frozen=True):
+@rpc("issue", Via.SOCKET)
+class IssueIdentity(Request[IssuedIdentity], frozen=True):
     """Issue an identity. With `replace`, revoke the former identities of the node."""
 
     node: Name
@@ -145,8 +145,8 @@ class IssueIdentity(Question[IssuedIdentity], frozen=True):
     replace: bool = False
 
 
-@row("identities", Via.SOCKET)
-class ListIdentities(Question[Sequence[RestrictedNode]], frozen=True):
+@rpc("identities", Via.SOCKET)
+class ListIdentities(Request[Sequence[RestrictedNode]], frozen=True):
     """Return the valid identities."""
 
 
@@ -156,8 +156,8 @@ class RevokedIdentities(Struct, frozen=True):
     revoked: Sequence[str]
 
 
-@row("revoke", Via.SOCKET)
-class RevokeIdentities(Question[RevokedIdentities], frozen=True):
+@rpc("revoke", Via.SOCKET)
+class RevokeIdentities(Request[RevokedIdentities], frozen=True):
     """Revoke all identities of a node, and discard the agents' statuses that it reported."""
 
     node: Name
@@ -174,8 +174,8 @@ class EnrolledRecord(Struct, frozen=True):
     added_at: float
 
 
-@row("enroll_for", Via.CALL, ENROLLED_WITHIN_S)
-class EnrollForWorker(Question[EnrolledRecord], frozen=True):
+@rpc("enroll_for", Via.CALL, ENROLLED_WITHIN_S)
+class EnrollForWorker(Request[EnrolledRecord], frozen=True):
     """Enroll an agent by the master's configuration, because that of a restricted node is not trusted."""
 
     name: Name
@@ -185,15 +185,15 @@ class EnrollForWorker(Question[EnrolledRecord], frozen=True):
     key_hash: Annotated[str, Meta(max_length=128)] | None = None
 
 
-@row("confirm_for", Via.CALL, ENROLLED_WITHIN_S)
-class ConfirmForWorker(Question[Acknowledged], frozen=True):
+@rpc("confirm_for", Via.CALL, ENROLLED_WITHIN_S)
+class ConfirmForWorker(Request[Acknowledged], frozen=True):
     """Record that the agent of a restricted node got its key."""
 
     id: AgentId
 
 
-@row("default_group_for", Via.CALL, ENROLLED_WITHIN_S)
-class AssignForWorker(Question[Acknowledged], frozen=True):
+@rpc("default_group_for", Via.CALL, ENROLLED_WITHIN_S)
+class AssignForWorker(Request[Acknowledged], frozen=True):
     """Give the agent of a restricted node its first groups. `merged_sum` is the MD5 sum of its files."""
 
     id: AgentId

@@ -9,7 +9,7 @@ from msgspec import Meta, Struct, field
 
 from garrison.cluster.balance.proxy_conf import BalancedNode
 from garrison.cluster.status.report import OutputStatus
-from garrison.core.rpc import PlainNames, Question, Via, row
+from garrison.core.rpc import PlainNames, Request, Via, rpc
 
 _IsoTime = Annotated[str, Meta(pattern=r"\A[ -~]{0,40}\Z")]
 
@@ -24,8 +24,8 @@ class NodeRole(Struct, frozen=True):
     cluster_enabled: bool
 
 
-@row("role", Via.SOCKET)
-class ShowRole(Question[NodeRole], frozen=True):
+@rpc("role", Via.SOCKET)
+class ShowRole(Request[NodeRole], frozen=True):
     """Return the role of the asked node."""
 
 
@@ -92,8 +92,8 @@ class OwnStatus(Struct, kw_only=True, frozen=True):
     budget_waits: int = 0
 
 
-@row("status", Via.SOCKET)
-class ShowOwnStatus(Question[OwnStatus], frozen=True):
+@rpc("status", Via.SOCKET)
+class ShowOwnStatus(Request[OwnStatus], frozen=True):
     """Return the status of the asked node."""
 
 
@@ -105,8 +105,8 @@ class ReloadOutcome(Struct, frozen=True):
     faults: Sequence[str] = ()
 
 
-@row("reload", Via.SOCKET)
-class ReloadNode(Question[ReloadOutcome], frozen=True):
+@rpc("reload", Via.SOCKET)
+class ReloadNode(Request[ReloadOutcome], frozen=True):
     """Apply the changed configuration."""
 
 
@@ -119,15 +119,15 @@ class ListedNode(Struct, frozen=True):
     address: str
 
 
-@row("nodes", Via.SOCKET)
-class ListNodes(Question[Sequence[ListedNode]], frozen=True):
+@rpc("nodes", Via.SOCKET)
+class ListNodes(Request[Sequence[ListedNode]], frozen=True):
     """Return all live nodes, or those with these names."""
 
     names: PlainNames = ()
 
 
-@row("balanced_nodes", Via.SOCKET)
-class ListBalancedNodes(Question[Sequence[BalancedNode]], frozen=True):
+@rpc("balanced_nodes", Via.SOCKET)
+class ListBalancedNodes(Request[Sequence[BalancedNode]], frozen=True):
     """Return the nodes for a load balancer: workers first, nodes that are down last."""
 
 
@@ -149,8 +149,8 @@ class FileHealth(Struct, frozen=True):
     integrity_sync: SyncPeriod | None = None
 
 
-@row("own_health", Via.CALL)
-class ShowFileHealth(Question[FileHealth], frozen=True):
+@rpc("own_health", Via.CALL)
+class ShowFileHealth(Request[FileHealth], frozen=True):
     """Return the part of a node's health that only the node itself knows."""
 
 
@@ -170,8 +170,8 @@ class HealthReport(Struct, frozen=True):
     nodes: Sequence[NodeHealth]
 
 
-@row("health", Via.SOCKET)
-class ShowHealth(Question[HealthReport], frozen=True):
+@rpc("health", Via.SOCKET)
+class ShowHealth(Request[HealthReport], frozen=True):
     """Return the health of all live nodes, or of `nodes`."""
 
     nodes: PlainNames = ()

@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from msgspec import Struct
 
 from garrison.cluster.recovery.plan import PushedCopy, Snapshot
-from garrison.core.errors import Fault
-from garrison.core.rpc import Acknowledged, Question, SignedQuestion, Via, row
+from garrison.core.errors import Diagnostic
+from garrison.core.rpc import Acknowledged, Request, SignedRequest, Via, rpc
 
 WRITTEN_WITHIN_S = 300.0
 """Time to write the data back; 100,000 agents take about a minute."""
@@ -23,8 +23,8 @@ class RegistryExport(Struct, frozen=True):
     groups: Mapping[str, Sequence[str]]
 
 
-@row("export_registry", Via.SOCKET)
-class ExportRegistry(Question[RegistryExport], frozen=True):
+@rpc("export_registry", Via.SOCKET)
+class ExportRegistry(Request[RegistryExport], frozen=True):
     """Return all agents as of one moment."""
 
 
@@ -34,12 +34,12 @@ class ImportOutcome(Struct, frozen=True):
     added: int
     present: int
     regrouped: int
-    faults: Sequence[Fault]
+    faults: Sequence[Diagnostic]
     fault_count: int
 
 
-@row("take_over", Via.SOCKET)
-class ImportAgents(Question[ImportOutcome], frozen=True):
+@rpc("take_over", Via.SOCKET)
+class ImportAgents(Request[ImportOutcome], frozen=True):
     """Import the agents in `queue/takeover`, and remove that folder. With `is_tried`, only return the plan."""
 
     is_tried: bool = False
@@ -51,8 +51,8 @@ class UsersExport(Struct, frozen=True):
     document: str
 
 
-@row("export_users", Via.SOCKET)
-class ExportUsers(Question[UsersExport], frozen=True):
+@rpc("export_users", Via.SOCKET)
+class ExportUsers(Request[UsersExport], frozen=True):
     """Return the API's users, without the key of the tokens."""
 
 
@@ -67,8 +67,8 @@ class ImportedUsers(Struct, frozen=True):
     """The cluster has users of its own, and these items differ."""
 
 
-@row("import_users", Via.SOCKET)
-class ImportUsers(SignedQuestion[ImportedUsers], frozen=True):
+@rpc("import_users", Via.SOCKET)
+class ImportUsers(SignedRequest[ImportedUsers], frozen=True):
     """Import the users in `queue/restored-users.json`. `is_replacing` also replaces users that the cluster has."""
 
     is_tried: bool = False
@@ -108,48 +108,48 @@ class RecoveryOutcome(Struct, kw_only=True, frozen=True):
     """The nodes that have not loaded the restored data yet."""
 
 
-@row("recover", Via.SOCKET)
-class RecoverCluster(SignedQuestion[RecoveryOutcome], frozen=True):
+@rpc("recover", Via.SOCKET)
+class RecoverCluster(SignedRequest[RecoveryOutcome], frozen=True):
     """Restore the engine's data, or nothing with `accept_loss`; every node then loads it. `is_tried` changes nothing."""
 
     is_tried: bool = False
     accept_loss: bool = False
 
 
-@row("own_snapshot", Via.CALL)
-class ShowOwnSnapshot(Question[Snapshot], frozen=True):
+@rpc("own_snapshot", Via.CALL)
+class ShowOwnSnapshot(Request[Snapshot], frozen=True):
     """Describe the data on the asked node's disk."""
 
 
-@row("own_pushed", Via.CALL)
-class ShowOwnPushed(Question[PushedCopy], frozen=True):
+@rpc("own_pushed", Via.CALL)
+class ShowOwnPushed(Request[PushedCopy], frozen=True):
     """Return the pushed configuration on the asked node's disk."""
 
 
-@row("restore_agents", Via.CALL, WRITTEN_WITHIN_S)
-class RestoreAgents(Question[RestoredAgents], frozen=True):
+@rpc("restore_agents", Via.CALL, WRITTEN_WITHIN_S)
+class RestoreAgents(Request[RestoredAgents], frozen=True):
     """Write the asked node's agents to the engine."""
 
     is_tried: bool = False
 
 
-@row("restore_files", Via.CALL, WRITTEN_WITHIN_S)
-class RestoreFiles(Question[RestoredFiles], frozen=True):
+@rpc("restore_files", Via.CALL, WRITTEN_WITHIN_S)
+class RestoreFiles(Request[RestoredFiles], frozen=True):
     """Write the asked node's shared files to the engine."""
 
     is_tried: bool = False
 
 
-@row("restore_users", Via.CALL, WRITTEN_WITHIN_S)
-class RestoreUsers(Question[Acknowledged], frozen=True):
+@rpc("restore_users", Via.CALL, WRITTEN_WITHIN_S)
+class RestoreUsers(Request[Acknowledged], frozen=True):
     """Write the asked node's users of the API to the engine."""
 
 
-@row("give_up_users", Via.CALL, WRITTEN_WITHIN_S)
-class GiveUpUsers(Question[Acknowledged], frozen=True):
+@rpc("give_up_users", Via.CALL, WRITTEN_WITHIN_S)
+class GiveUpUsers(Request[Acknowledged], frozen=True):
     """Replace the asked node's users of the API with those of the engine."""
 
 
-@row("accept_removals", Via.CALL, WRITTEN_WITHIN_S)
-class AcceptRemovals(Question[Acknowledged], frozen=True):
+@rpc("accept_removals", Via.CALL, WRITTEN_WITHIN_S)
+class AcceptRemovals(Request[Acknowledged], frozen=True):
     """Let the master accept the removal of shared files that it held back."""

@@ -7,11 +7,11 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from garrison.cluster.audit.changes import JournalEntry
+from garrison.cluster.audit.changes import AuditEntry
 from garrison.cluster.status.health import ClusterView, Problem
 from garrison.cluster.status.history import MAX_MINUTES, ClusterMinutes
 from garrison.cluster.status.report import NodeReport
-from garrison.core.rpc import Document, Question, Via, row
+from garrison.core.rpc import Document, Request, Via, rpc
 
 REPORT_WITHIN_S = 2.0
 """Time for a node's report."""
@@ -51,13 +51,13 @@ class ClusterStatus(Struct, frozen=True):
     exit_status: int
 
 
-@row("cluster_status", Via.SOCKET)
-class ShowClusterStatus(Question[ClusterStatus], frozen=True):
+@rpc("cluster_status", Via.SOCKET)
+class ShowClusterStatus(Request[ClusterStatus], frozen=True):
     """Return the status within a few seconds, even when nodes do not answer."""
 
 
-@row("own_report", Via.CALL, REPORT_WITHIN_S)
-class ShowOwnReport(Question[NodeReport], frozen=True):
+@rpc("own_report", Via.CALL, REPORT_WITHIN_S)
+class ShowOwnReport(Request[NodeReport], frozen=True):
     """Return the asked node's part of the status."""
 
 
@@ -67,26 +67,26 @@ class ClockReading(Struct, frozen=True):
     at: float
 
 
-@row("clock", Via.CALL, REPORT_WITHIN_S)
-class ReadClock(Question[ClockReading], frozen=True):
+@rpc("clock", Via.CALL, REPORT_WITHIN_S)
+class ReadClock(Request[ClockReading], frozen=True):
     """Return the time of the asked node."""
 
 
-@row("history", Via.SOCKET)
-class ShowMinutes(Question[ClusterMinutes], frozen=True):
+@rpc("history", Via.SOCKET)
+class ShowMinutes(Request[ClusterMinutes], frozen=True):
     """Return the last complete minutes of every live node."""
 
     minutes: Minutes = 60
 
 
-@row("own_history", Via.CALL, REPORT_WITHIN_S)
-class ShowOwnMinutes(Question[Document], frozen=True):
+@rpc("own_history", Via.CALL, REPORT_WITHIN_S)
+class ShowOwnMinutes(Request[Document], frozen=True):
     """Return the asked node's series from the minute `first` on, by name; `decode_series` reads the known ones."""
 
     first: Annotated[int, Meta(ge=0, le=10**9)] = 0
     count: Minutes = 60
 
 
-@row("journal", Via.SOCKET)
-class ListChanges(Question[Sequence[JournalEntry]], frozen=True):
+@rpc("journal", Via.SOCKET)
+class ListChanges(Request[Sequence[AuditEntry]], frozen=True):
     """Return the recorded changes, the newest first."""

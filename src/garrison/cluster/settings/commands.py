@@ -53,9 +53,9 @@ from garrison.config.sections.reading import unrepaired
 from garrison.coordination.dispatcher import handler
 from garrison.core.clock import Clock
 from garrison.core.errors import (
+    ClusterUnavailable,
     ConfigError,
-    EngineAway,
-    FabricError,
+    CoordinationError,
     GarrisonError,
     KeyTaken,
     PeerError,
@@ -63,7 +63,7 @@ from garrison.core.errors import (
     RuleError,
 )
 from garrison.core.log import ClusterAdapter, printable
-from garrison.core.rpc import SignedQuestion
+from garrison.core.rpc import SignedRequest
 
 TAKEN_WITHIN_S = 20.0
 """Time for all nodes to use a version."""
@@ -87,43 +87,43 @@ class ConfigCommands:
     # -- tools -------------------------------------------------------------------------------------------------------
 
     @handler
-    async def _push(self, asked: PushConfig) -> PushOutcome:
-        return await self._deps.dispatcher.ask_master(StoreConfig(**asdict(asked), who=self._who(asked)))
+    async def _push(self, request: PushConfig) -> PushOutcome:
+        return await self._deps.dispatcher.call_master(StoreConfig(**asdict(request), who=self._who(request)))
 
     @handler
-    async def _rollback(self, asked: RollBackConfig) -> PushOutcome:
+    async def _rollback(self, request: RollBackConfig) -> PushOutcome:
         versions = await self._versions()
-        if asked.version is None and not versions:
+        if request.version is None and not versions:
             raise Refused("Nothing has been pushed yet", 1000)
-        number = _wanted(versions, asked.version, before(versions)).number
-        question = StoreConfig(message=asked.message, who=self._who(asked), back_to=number)
-        return await self._deps.dispatcher.ask_master(question)
+        number = _wanted(versions, request.version, before(versions)).number
+        question = StoreConfig(message=request.message, who=self._who(request), back_to=number)
+        return await self._deps.dispatcher.call_master(question)
 
-    def _who(self, asked: SignedQuestion[PushOutcome]) -> str:
-        return f"{asked.asked_by}@{self._deps.link.node_name}"
+    def _who(self, request: SignedRequest[PushOutcome]) -> str:
+        return f"{request.asked_by}@{self._deps.link.node_name}"
 
     @handler
-    async def _history(self, asked: ListConfigVersions) -> Sequence[ListedVersion]:
+    async def _history(self, request: ListConfigVersions) -> Sequence[ListedVersion]:
         return [
             ListedVersion(each.number, each.who, each.at, each.message, sorted(each.nodes), each.back_to)
             for each in await self._versions()
         ]
 
     @handler
-    async def _show(self, asked: ShowConfig) -> ConfigVersion:
+    async def _show(self, request: ShowConfig) -> ConfigVersion:
         versions = await self._versions()
         if not versions:
             raise Refused("Nothing has been pushed yet", 1000)
-        return _wanted(versions, asked.version, versions[0].number)
+        return _wanted(versions, request.version, versions[0].number)
 
     @handler
-    async def _diff(self, asked: CompareVersions) -> VersionDifference:
+    async def _diff(self, request: CompareVersions) -> VersionDifference:
         versions = await self._versions()
         if not versions:
             raise Refused("Nothing has been pushed yet", 1000)
-        new = _wanted(versions, asked.new, versions[0].number)
+        new = _wanted(versions, request.new, versions[0].number)
         earlier = next((version.number for version in versions if version.number < new.number), 0)
-        return VersionDifference(text=difference(_wanted(versions, asked.old, earlier), new))
+        return VersionDifference(text=difference(_wanted(versions, request.old, earlier), new))
 
     async def _versions(self) -> list[ConfigVersion]:
         found = []
@@ -137,17 +137,17 @@ class ConfigCommands:
     # -- the master --------------------------------------------------------------------------------------------------
 
     @handler
-    async def _store(self, asked: StoreConfig) -> PushOutcome:
+    async def _store(self, request: StoreConfig) -> PushOutcome:
         async with self._lock:
             self._deps.dispatcher.require_master()
             versions = await self._versions()
             newest = versions[0] if versions else NOTHING
-            wanted = self._candidate(asked, versions)
+            wanted = self._candidate(request, versions)
             if has_same_texts(wanted, newest):
                 await self._confirm(newest)
                 return PushOutcome(newest.number, changed=False, needs_restart={})
             needs = await self._check_everywhere(wanted)
-            if asked.dry_run:
+            if request.dry_run:
                 return PushOutcome(None, changed=True, needs_restart=needs)
             version = await self._write(versions, wanted)
             if late := await self._wait_until_used(version):
@@ -155,16 +155,16 @@ class ConfigCommands:
             log.info("Configuration version %d pushed by %s", version.number, printable(version.who, 100))
             return PushOutcome(version.number, changed=True, needs_restart=needs)
 
-    def _candidate(self, asked: StoreConfig, versions: list[ConfigVersion]) -> ConfigVersion:
+    def _candidate(self, request: StoreConfig, versions: list[ConfigVersion]) -> ConfigVersion:
         """Return the requested version, still without a number."""
-        message, who = asked.message, asked.who
-        if asked.back_to is not None:
-            wanted = _wanted(versions, asked.back_to, 0)
+        message, who = request.message, request.who
+        if request.back_to is not None:
+            wanted = _wanted(versions, request.back_to, 0)
             message = message or (
                 f"back to version {wanted.number}" if wanted.number else "nothing is pushed"
             )
             return replace(wanted, number=0, who=who, message=message, back_to=wanted.number)
-        text, nodes, is_removed = asked.text, asked.nodes, asked.remove
+        text, nodes, is_removed = request.text, request.nodes, request.remove
         away = [name for name in nodes if not self._deps.presence.is_live(name)]
         if away and not is_removed:
             raise Refused(f"Nothing was changed: no node {', '.join(away)[:300]} is there", 1730)
@@ -195,7 +195,7 @@ class ConfigCommands:
     async def _check_on(self, node: str, wanted: ConfigVersion) -> ConfigCheckResult:
         try:
             return await self._deps.dispatcher.ask(node, CheckConfig(wanted.text, wanted.nodes.get(node, "")))
-        except (FabricError, Refused) as error:
+        except (CoordinationError, Refused) as error:
             return ConfigCheckResult(faults=(f"it did not check the configuration: {error}",))
 
     async def _write(self, versions: list[ConfigVersion], wanted: ConfigVersion) -> ConfigVersion:
@@ -209,7 +209,7 @@ class ConfigCommands:
             await bucket.create(key, value)
         except KeyTaken as error:
             raise Refused("Another push came first: look at the history and try again", 1000) from error
-        except EngineAway:
+        except ClusterUnavailable:
             entry = await bucket.get(key)  # the answer may be lost although the version is stored
             if entry is None or entry.value != value:
                 raise
@@ -221,7 +221,7 @@ class ConfigCommands:
         try:
             for old in versions:
                 await (await self._deps.link.bucket(BUCKET)).delete(f"{old.number:06d}")
-        except FabricError as error:
+        except CoordinationError as error:
             log.warning("Old versions of the pushed configuration are still kept: %s", error)
 
     async def _confirm(self, newest: ConfigVersion) -> None:
@@ -253,7 +253,7 @@ class ConfigCommands:
         """Return why the node does not use the version; empty when it does."""
         try:
             taken = await self._deps.dispatcher.ask(node, ShowUsedVersion())
-        except (FabricError, Refused) as error:
+        except (CoordinationError, Refused) as error:
             return f"no answer: {error}"
         if taken.refused and f"version {version.number} " in taken.refused:
             return printable(taken.refused, 300)
@@ -283,9 +283,9 @@ class ConfigCommands:
     # -- every node --------------------------------------------------------------------------------------------------
 
     @handler
-    async def _check(self, asked: CheckConfig) -> ConfigCheckResult:
+    async def _check(self, request: CheckConfig) -> ConfigCheckResult:
         node = self._deps.link.node_name
-        candidate = replace(NOTHING, text=asked.text, nodes={node: asked.own})
+        candidate = replace(NOTHING, text=request.text, nodes={node: request.own})
         try:
             loaded = await asyncio.to_thread(load_candidate, self._deps.home, layers_for(candidate, node))
             pushed = [
@@ -324,7 +324,7 @@ class ConfigCommands:
         return ()
 
     @handler
-    async def _used_version(self, asked: ShowUsedVersion) -> UsedVersion:
+    async def _used_version(self, request: ShowUsedVersion) -> UsedVersion:
         return self._pushed.state()
 
 

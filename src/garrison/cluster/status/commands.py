@@ -31,7 +31,7 @@ from garrison.coordination.dispatcher import handler
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.terms import read_terms
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, Refused
+from garrison.core.errors import CoordinationError, Refused
 from garrison.registry.statuses.model import AgentStatus
 
 PROBES = 3
@@ -47,15 +47,15 @@ class StatusCommands:
         self._own_report = own_report
 
     @handler
-    async def _report(self, asked: ShowOwnReport) -> NodeReport:
+    async def _report(self, request: ShowOwnReport) -> NodeReport:
         return self._own_report()
 
     @handler
-    async def _time(self, asked: ReadClock) -> ClockReading:
+    async def _time(self, request: ReadClock) -> ClockReading:
         return ClockReading(self._clock.now().timestamp())
 
     @handler
-    async def _cluster_status(self, asked: ShowClusterStatus) -> ClusterStatus:
+    async def _cluster_status(self, request: ShowClusterStatus) -> ClusterStatus:
         deps = self._deps
         node_infos = membership.in_listing_order(deps.presence.nodes(), deps.lease.holder())
         nodes, members, term = await asyncio.gather(
@@ -91,7 +91,7 @@ class StatusCommands:
         try:
             async with asyncio.timeout(REPORT_WITHIN_S):
                 terms = await read_terms(self._deps.link)
-        except (FabricError, TimeoutError):
+        except (CoordinationError, TimeoutError):
             return None
         return (terms[0].number, terms[0].since, terms[0].node) if terms else None
 
@@ -115,7 +115,7 @@ class StatusCommands:
             return shortened(report), await clock_offset(
                 partial(self._deps.dispatcher.ask, node), self._clock
             )
-        except (FabricError, Refused):
+        except (CoordinationError, Refused):
             return None, None
 
     async def _members(self, node_infos: Sequence[NodeInfo]) -> tuple[MemberView, ...]:
@@ -123,7 +123,7 @@ class StatusCommands:
         try:
             async with asyncio.timeout(REPORT_WITHIN_S):
                 lags = await self._deps.link.replicas_of("agents")
-        except (FabricError, TimeoutError):
+        except (CoordinationError, TimeoutError):
             lags = {}
         return member_views(self._deps.members(), node_infos, self._deps.known_nodes.absent(), lags)
 

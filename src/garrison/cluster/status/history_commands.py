@@ -17,7 +17,7 @@ from garrison.cluster.status.history import (
 )
 from garrison.coordination.dispatcher import handler
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, PeerError, Refused
+from garrison.core.errors import CoordinationError, PeerError, Refused
 from garrison.core.rpc import Document
 
 
@@ -30,8 +30,8 @@ class HistoryCommands:
         self._clock = clock
 
     @handler
-    async def _history(self, asked: ShowMinutes) -> ClusterMinutes:
-        count = asked.minutes
+    async def _history(self, request: ShowMinutes) -> ClusterMinutes:
+        count = request.minutes
         first = int(self._clock.now().timestamp() // STEP_S) - count
         own = self._deps.link.node_name
         names = [
@@ -47,9 +47,9 @@ class HistoryCommands:
         try:
             answer = await self._deps.dispatcher.ask(node, ShowOwnMinutes(first, count))
             return decode_series(answer, count), decode_running(answer)
-        except (FabricError, Refused, PeerError):
+        except (CoordinationError, Refused, PeerError):
             return None, {}  # this node is shown with a gap, and the others are complete
 
     @handler
-    async def _own_history(self, asked: ShowOwnMinutes) -> Document:
-        return {**self._own.series(asked.first, asked.count), "running": self._own.running()}
+    async def _own_history(self, request: ShowOwnMinutes) -> Document:
+        return {**self._own.series(request.first, request.count), "running": self._own.running()}

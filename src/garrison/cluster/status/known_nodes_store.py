@@ -11,7 +11,7 @@ from garrison.coordination.identity.node_info import NodeInfo, decode_node_info,
 from garrison.coordination.link import BucketEntry, CaughtUp, ClusterLink
 from garrison.coordination.presence import Presence
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, PeerError, StoreError
+from garrison.core.errors import CoordinationError, PeerError, StoreError
 from garrison.core.files import write_atomic
 from garrison.core.log import printable
 from garrison.core.rpc import encode
@@ -69,7 +69,7 @@ class KnownNodes:
             for node in changed(self._known, self._presence.nodes(), at):
                 await bucket.put(node.name, encode_node_info(node))
                 self._known[node.name] = node
-        except FabricError as error:
+        except CoordinationError as error:
             log.debug("known nodes are written later: %s", error)
 
     async def run(self, stop: Stop) -> None:

@@ -9,7 +9,7 @@ import logging
 from collections.abc import Awaitable, Callable, Iterable
 
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, Refused
+from garrison.core.errors import CoordinationError, Refused
 from garrison.core.tasks import Stop, every
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
@@ -96,7 +96,7 @@ class OldAgents:
                 return
             try:
                 await self._remove(agent.id)
-            except (Refused, FabricError) as error:
+            except (Refused, CoordinationError) as error:
                 log.warning("Agent %s is due for removal but could not be removed: %s", agent.id, error)
                 continue
             log.info(

@@ -12,13 +12,13 @@ from garrison.config.model import (
     ClientBufferConfig,
     ClientConfig,
     EnrollmentConfig,
-    JournalFilterConfig,
+    JournaldFilterConfig,
     LabelConfig,
     LocalfileConfig,
     ServerConfig,
 )
 from garrison.config.sections import checks
-from garrison.config.sections.reading import Faults, Section, whole
+from garrison.config.sections.reading import Diagnostics, Section, whole
 from garrison.config.xml import XmlElement
 
 UNSET_ADDRESSES = ("MANAGER_IP", "0.0.0.0")
@@ -53,7 +53,7 @@ LOG_FORMATS = [
 ]
 
 
-def read_client(sections: list[Section], faults: Faults) -> ClientConfig:
+def read_client(sections: list[Section], faults: Diagnostics) -> ClientConfig:
     """All `<client>` blocks: the last value of an option counts, and servers add up."""
     config = ClientConfig()
     wrong_before = faults.error_count
@@ -280,7 +280,7 @@ def _multiline_timeout(section: Section, element: XmlElement | None) -> int:
     return seconds
 
 
-def _filters(section: Section) -> tuple[JournalFilterConfig, ...]:
+def _filters(section: Section) -> tuple[JournaldFilterConfig, ...]:
     filters = []
     for element in section.each("filter"):
         if not element.attributes.get("field") or not element.text:
@@ -289,7 +289,7 @@ def _filters(section: Section) -> tuple[JournalFilterConfig, ...]:
             continue
         ignores = _word(section, element, "ignore_if_missing", ("no", "yes")) == "yes"
         filters.append(
-            JournalFilterConfig(
+            JournaldFilterConfig(
                 field=element.attributes["field"], pattern=element.text, ignore_if_missing=ignores
             )
         )

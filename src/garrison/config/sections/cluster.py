@@ -13,7 +13,7 @@ from typing import Literal, cast
 
 from garrison.config.model import BalanceConfig, ClusterConfig
 from garrison.config.sections.checks import is_host
-from garrison.config.sections.reading import Faults, Section, whole
+from garrison.config.sections.reading import Diagnostics, Section, whole
 from garrison.config.xml import XmlElement
 from garrison.core.log import printable
 
@@ -34,7 +34,7 @@ _CLUSTER_NAME = re.compile(r"[!\"#$%&'\-.0-9:<=>?A-Z\[\\\]^_a-z{|}~]{1,128}")
 _MAKE_KEY = "'openssl rand -hex 16' makes one"
 
 
-def read_cluster(sections: list[Section], faults: Faults) -> ClusterConfig:
+def read_cluster(sections: list[Section], faults: Diagnostics) -> ClusterConfig:
     """The last of the `<cluster>` blocks; without any the cluster is off."""
     if not sections:
         return ClusterConfig()
@@ -197,7 +197,7 @@ def _nodes(section: Section, elements: list[XmlElement], config: ClusterConfig) 
     return nodes
 
 
-def _check_nodes(faults: Faults, elements: list[XmlElement]) -> None:
+def _check_nodes(faults: Diagnostics, elements: list[XmlElement]) -> None:
     seen: set[str] = set()
     for element in elements:
         if not is_host(element.text):

@@ -22,7 +22,7 @@ from garrison.config.model import (
     RuleTestConfig,
 )
 from garrison.config.sections import checks
-from garrison.config.sections.reading import MAX_RULE_LEVEL, Faults, Section, whole
+from garrison.config.sections.reading import MAX_RULE_LEVEL, Diagnostics, Section, whole
 from garrison.core.log import printable
 
 _GLOBAL_WITHOUT_EFFECT = (
@@ -295,7 +295,7 @@ def _higher_versions(sections: list[Section], default: bool) -> bool:
     return allowed
 
 
-def read_auth(sections: list[Section], faults: Faults) -> AuthConfig:
+def read_auth(sections: list[Section], faults: Diagnostics) -> AuthConfig:
     """The `<auth>` block; without one enrollment is disabled, as in stock managers."""
     if not sections:
         return AuthConfig(disabled=True)

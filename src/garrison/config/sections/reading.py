@@ -17,7 +17,7 @@ from typing import TypeVar
 
 from garrison.config.settings import without_secrets
 from garrison.config.xml import XmlElement
-from garrison.core.errors import Fault
+from garrison.core.errors import Diagnostic
 from garrison.core.log import printable
 
 T = TypeVar("T")
@@ -38,7 +38,7 @@ def whole(text: str) -> int | None:
     return int(text) if text.isascii() and text.isdigit() and len(text) <= 18 else None
 
 
-def unrepaired(warnings: Iterable[Fault], in_use: Iterable[Fault] = ()) -> list[Fault]:
+def unrepaired(warnings: Iterable[Diagnostic], in_use: Iterable[Diagnostic] = ()) -> list[Diagnostic]:
     """Return the tolerated faults among `warnings` as errors, except those that the configuration `in_use` has too."""
     known = {(fault.found, fault.expected) for fault in in_use}
     return [
@@ -48,12 +48,12 @@ def unrepaired(warnings: Iterable[Fault], in_use: Iterable[Fault] = ()) -> list[
     ]
 
 
-class Faults:
+class Diagnostics:
     """Errors and warnings of one file, at most _MAX_FAULTS of each."""
 
     def __init__(self, path: str) -> None:
         self.path = path
-        self.all: list[Fault] = []
+        self.all: list[Diagnostic] = []
         self.not_honored: list[str] = []
         """The options whose values stock managers accept and Garrison does not follow, for the node's status."""
         self._counts = {True: 0, False: 0}
@@ -66,18 +66,18 @@ class Faults:
         if self._counts[is_warning] == _MAX_FAULTS:
             found, expected = "there are more messages of this kind", "correct the others first"
         self.all.append(
-            Fault(path=self.path, line=line, found=found, expected=expected, is_warning=is_warning)
+            Diagnostic(path=self.path, line=line, found=found, expected=expected, is_warning=is_warning)
         )
 
     def tolerate(self, line: int, found: str, expected: str) -> None:
         """Add an error that an earlier release accepted, so that an upgraded node still starts; see `unrepaired`."""
         self.all.append(
-            Fault(
+            Diagnostic(
                 path=self.path, line=line, found=found, expected=expected, is_warning=True, needs_repair=True
             )
         )
 
-    def include(self, other: Faults) -> None:
+    def include(self, other: Diagnostics) -> None:
         """Add the messages of another text."""
         self.all += other.all
         self.not_honored += other.not_honored
@@ -92,18 +92,18 @@ class Faults:
         return self._counts[False]
 
     @property
-    def errors(self) -> list[Fault]:
+    def errors(self) -> list[Diagnostic]:
         return [fault for fault in self.all if not fault.is_warning]
 
     @property
-    def warnings(self) -> tuple[Fault, ...]:
+    def warnings(self) -> tuple[Diagnostic, ...]:
         return tuple(fault for fault in self.all if fault.is_warning)
 
 
 class Section:
     """One section, read option by option. The last one of repeated options counts."""
 
-    def __init__(self, element: XmlElement, faults: Faults) -> None:
+    def __init__(self, element: XmlElement, faults: Diagnostics) -> None:
         self.element = element
         self.faults = faults
         self._known: set[str] = set()
@@ -243,7 +243,7 @@ class Section:
     @contextmanager
     def falling_back(self, name: str) -> Iterator[None]:
         """Turn the errors of the option `name` inside of the block into a warning, as stock managers do."""
-        faults, self.faults = self.faults, Faults(self.faults.path)
+        faults, self.faults = self.faults, Diagnostics(self.faults.path)
         try:
             yield
         finally:
@@ -310,7 +310,7 @@ class Section:
             warn_attributes(child, self._attributes.get(name, ()), self.faults)
 
 
-def warn_attributes(element: XmlElement, known: Iterable[str], faults: Faults) -> None:
+def warn_attributes(element: XmlElement, known: Iterable[str], faults: Diagnostics) -> None:
     """Add a warning for each unknown attribute of `element`."""
     for name in element.attributes:
         if name not in known:

@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import Any
 
 from garrison.console.choices import names
-from garrison.console.page import File, Page, PageRoute, Redirect, own_path, page_route
+from garrison.console.page import File, Page, PageRoute, Redirect, page_route, safe_local_path
 from garrison.console.pages.agent import agent_of
 from garrison.console.pages.hosts.host import with_utc_times
 from garrison.console.ports import ApiFault
@@ -173,11 +173,11 @@ async def decide(visit: Visit) -> Redirect:
     visit.notify(
         message("The decision about %(cve)s was saved. You can withdraw it under Decisions.", cve=form["cve"])
     )
-    return Redirect(own_path(form["next"]))
+    return Redirect(safe_local_path(form["next"]))
 
 
 async def withdraw(visit: Visit) -> Redirect:
     """Delete a decision."""
     await visit.do("DELETE", f"{API}/decisions/{path_part(visit.parts['decision'])}")
     visit.notify(message("The decision was withdrawn."))
-    return Redirect(own_path(visit.form["next"]))
+    return Redirect(safe_local_path(visit.form["next"]))

@@ -27,8 +27,8 @@ from garrison.coordination.link import (
 )
 from garrison.coordination.stream_reader import present_entries, without_ghosts
 from garrison.coordination.transfer import ENGINE, Chunk, Transfer
-from garrison.core.errors import FabricError, PeerError, WrongRevision
-from garrison.core.rpc import TABLE, A, Question, answer_type, encode
+from garrison.core.errors import CoordinationError, PeerError, WrongRevision
+from garrison.core.rpc import TABLE, A, Request, answer_type, encode
 from garrison.core.tasks import Stop
 
 log = logging.getLogger(__name__)
@@ -64,21 +64,21 @@ class GatewayLink(EngineLink):
         """Empty, because restricted nodes do not see the members."""
         return {}
 
-    async def lead_elsewhere(self, bucket: str) -> None:
+    async def transfer_leadership(self, bucket: str) -> None:
         """Does nothing, because a restricted node has no member."""
 
     async def ask(
-        self, question: Question[A], gateway: str = messages.ANY, within_s: float = ASKED_WITHIN_S
+        self, request: Request[A], gateway: str = messages.ANY, within_s: float = ASKED_WITHIN_S
     ) -> A:
-        """The gateway's answer. Raises the error in the answer; `EngineAway` without a gateway."""
-        session, command = self.session(), TABLE[type(question)].name
+        """The gateway's answer. Raises the error in the answer; `ClusterUnavailable` without a gateway."""
+        session, command = self.session(), TABLE[type(request)].name
         subject = messages.gateway_subject(self.node_name, gateway, command)
         with session.operation(f"requesting {command} from the gateway"):
-            message = await self._request(session, subject, encode(question), within_s)
+            message = await self._request(session, subject, encode(request), within_s)
         try:
-            return messages.decode_answer(calls.decode_reply(message.data), answer_type(question))
+            return messages.decode_answer(calls.decode_reply(message.data), answer_type(request))
         except PeerError as error:
-            raise FabricError(f"the gateway sent an invalid answer: {error.reason}") from error
+            raise CoordinationError(f"the gateway sent an invalid answer: {error.reason}") from error
 
 
 class GatewayBucket:
@@ -110,7 +110,7 @@ class GatewayBucket:
         await self._link.ask(messages.DeleteEntry(self._name, key, revision))
 
     async def write(self, writes: Sequence[BucketWrite]) -> list[int]:
-        raise FabricError("a node with a worker's identity writes one key at a time")
+        raise CoordinationError("a node with a worker's identity writes one key at a time")
 
     async def entries(self) -> list[BucketEntry]:
         return await present_entries(self._follow(Stop()), self._name)
@@ -127,7 +127,7 @@ class GatewayBucket:
                 async with aclosing(self._follow(stop)) as changes:
                     async for change in without_ghosts(changes, delivered):
                         yield change
-            except FabricError as error:
+            except CoordinationError as error:
                 log.debug("Watching %s through the gateway: %s", self._name, error)
             if not await self._link.pause_before_retry(stop):
                 return
@@ -165,10 +165,10 @@ class GatewayFiles:
         self._name = name
 
     async def put(self, content: bytes) -> str:
-        raise FabricError("a node with a worker's identity stores no shared files")
+        raise CoordinationError("a node with a worker's identity stores no shared files")
 
     async def delete(self, digest: str) -> None:
-        raise FabricError("a node with a worker's identity deletes no shared files")
+        raise CoordinationError("a node with a worker's identity deletes no shared files")
 
     async def get(self, digest: str) -> bytes:
         async def move(offset: int, length: int, timeout_s: float) -> Chunk:
@@ -179,5 +179,5 @@ class GatewayFiles:
         transfer = Transfer(name=digest, peer=ENGINE, move=move, max_bytes=MAX_FILE_BYTES)
         content = await self._link.transfers.read(transfer)
         if hashlib.sha256(content).hexdigest() != digest:
-            raise FabricError(f"the file {digest[:64]} has another content")
+            raise CoordinationError(f"the file {digest[:64]} has another content")
         return content

@@ -3,7 +3,7 @@
     gate.<node>.any.<command>          any gateway
     gate.<node>.<gateway>.<command>    this gateway: a watch stays where it began
 
-Both are JSON, with bytes in Base64; see `ChunkQuestion` for the exception.
+Both are JSON, with bytes in Base64; see `ChunkRequest` for the exception.
 An answer has the type in its question's row, or is a `GatewayFailure`.
 """
 
@@ -16,20 +16,27 @@ from msgspec import Meta, Struct
 
 from garrison.coordination.escape import escape
 from garrison.coordination.link import BucketEntry, Removed
-from garrison.core.errors import EngineAway, FabricError, KeyTaken, NodeAway, Refused, WrongRevision
+from garrison.core.errors import (
+    ClusterUnavailable,
+    CoordinationError,
+    KeyTaken,
+    NodeUnavailable,
+    Refused,
+    WrongRevision,
+)
 from garrison.core.rpc import (
     PACKED,
     A,
     Acknowledged,
-    ChunkQuestion,
+    ChunkRequest,
     Count,
     Name,
-    Question,
+    Request,
     Via,
     convert,
     encode,
     parse,
-    row,
+    rpc,
     text_limit,
     unpack,
 )
@@ -51,9 +58,9 @@ ANY = "any"
 _KINDS: tuple[tuple[str, type[Exception]], ...] = (
     ("taken", KeyTaken),
     ("revision", WrongRevision),
-    ("away", EngineAway),
-    ("node", NodeAway),
-    ("failed", FabricError),
+    ("away", ClusterUnavailable),
+    ("node", NodeUnavailable),
+    ("failed", CoordinationError),
 )
 
 
@@ -100,8 +107,8 @@ class FoundEntry(Struct, frozen=True):
     entry: ChangeRow | None
 
 
-@row("get", Via.GATEWAY)
-class GetEntry(Question[FoundEntry], frozen=True):
+@rpc("get", Via.GATEWAY)
+class GetEntry(Request[FoundEntry], frozen=True):
     """Return one entry."""
 
     bucket: _Short
@@ -118,8 +125,8 @@ class EntryPage(Struct, frozen=True):
     more: bool
 
 
-@row("page", Via.GATEWAY)
-class GetPage(Question[EntryPage], frozen=True):
+@rpc("page", Via.GATEWAY)
+class GetPage(Request[EntryPage], frozen=True):
     """Return the entries whose keys follow `after`."""
 
     bucket: _Short
@@ -134,8 +141,8 @@ class ChangePage(Struct, frozen=True):
     reset: bool = False
 
 
-@row("changes", Via.GATEWAY)
-class GetChanges(Question[ChangePage], frozen=True):
+@rpc("changes", Via.GATEWAY)
+class GetChanges(Request[ChangePage], frozen=True):
     """Return the changes after the position `since`; wait up to HELD_S for the first one."""
 
     bucket: _Short
@@ -149,8 +156,8 @@ class WrittenEntry(Struct, frozen=True):
     revision: Count
 
 
-@row("write", Via.GATEWAY)
-class WriteEntry(Question[WrittenEntry], frozen=True):
+@rpc("write", Via.GATEWAY)
+class WriteEntry(Request[WrittenEntry], frozen=True):
     """Write an entry. `expected` is its present revision: 0 for no entry, None for any."""
 
     bucket: _Short
@@ -159,8 +166,8 @@ class WriteEntry(Question[WrittenEntry], frozen=True):
     expected: Count | None = None
 
 
-@row("delete", Via.GATEWAY)
-class DeleteEntry(Question[Acknowledged], frozen=True):
+@rpc("delete", Via.GATEWAY)
+class DeleteEntry(Request[Acknowledged], frozen=True):
     """Delete an entry that has the revision `expected`, or any."""
 
     bucket: _Short
@@ -175,8 +182,8 @@ class FileChunk(Struct, frozen=True):
     data: bytes
 
 
-@row("file", Via.GATEWAY)
-class GetChunk(ChunkQuestion[FileChunk], frozen=True):
+@rpc("file", Via.GATEWAY)
+class GetChunk(ChunkRequest[FileChunk], frozen=True):
     """Return a part of a file."""
 
     store: _Short
@@ -184,8 +191,8 @@ class GetChunk(ChunkQuestion[FileChunk], frozen=True):
     offset: Count
 
 
-@row("publish", Via.GATEWAY)
-class PublishData(Question[Acknowledged], frozen=True):
+@rpc("publish", Via.GATEWAY)
+class PublishData(Request[Acknowledged], frozen=True):
     """Send to all subscribers of a subject."""
 
     subject: Annotated[str, text_limit(512)]
@@ -198,8 +205,8 @@ class RelayedAnswer(Struct, frozen=True):
     data: bytes
 
 
-@row("call", Via.GATEWAY)
-class RelayCall(Question[RelayedAnswer], frozen=True):
+@rpc("call", Via.GATEWAY)
+class RelayCall(Request[RelayedAnswer], frozen=True):
     """Pass a call on to another node."""
 
     node: Name
@@ -208,22 +215,22 @@ class RelayCall(Question[RelayedAnswer], frozen=True):
     within_s: Annotated[float, Meta(gt=0, le=MAX_CALL_S)]
 
 
-@row("host_states", Via.GATEWAY)
-class PassHostStates(Question[Acknowledged], frozen=True):
+@rpc("host_states", Via.GATEWAY)
+class PassHostStates(Request[Acknowledged], frozen=True):
     """Pass on the messages of the node's agents about their hosts; see `garrison.hosts.store.batch`."""
 
     batch: bytes
 
 
 class GatewayFailure(Struct, frozen=True):
-    """`error` is `refused`, or the name of a `FabricError`; other answers have none."""
+    """`error` is `refused`, or the name of a `CoordinationError`; other answers have none."""
 
     error: str | None = None
     text: Annotated[str, Meta(max_length=500)] = ""
     code: int = 0
 
 
-def encode_error(error: FabricError | Refused) -> bytes:
+def encode_error(error: CoordinationError | Refused) -> bytes:
     """An answer that raises the same kind of error on the other side."""
     if isinstance(error, Refused):
         return encode(GatewayFailure("refused", error.message[:500], error.code))
@@ -242,4 +249,4 @@ def decode_answer(text: bytes, kind: type[A]) -> A:
         return convert(values, kind)
     if failure.error == "refused":
         raise Refused(failure.text, failure.code)
-    raise dict(_KINDS).get(failure.error, FabricError)(failure.text)
+    raise dict(_KINDS).get(failure.error, CoordinationError)(failure.text)

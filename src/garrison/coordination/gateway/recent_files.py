@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from garrison.coordination.gateway.message import HELD_S
 from garrison.coordination.link import MAX_FILE_BYTES, ClusterLink
 from garrison.core.clock import Clock
-from garrison.core.errors import EngineAway, FabricError
+from garrison.core.errors import ClusterUnavailable, CoordinationError
 from garrison.core.tasks import first_of, start
 
 KEPT_S = 30.0
@@ -23,7 +23,7 @@ MAX_LOADING = 32
 
 @dataclass(slots=True)
 class _RecentFile:
-    load: asyncio.Task[bytes | FabricError]
+    load: asyncio.Task[bytes | CoordinationError]
     used_at: float = 0.0
 
     @property
@@ -41,27 +41,27 @@ class RecentFiles:
         self._files: dict[tuple[str, str], _RecentFile] = {}
 
     async def get(self, store: str, digest: str) -> bytes:
-        """Return the content. `EngineAway` when it takes longer than HELD_S; the load then goes on."""
+        """Return the content. `ClusterUnavailable` when it takes longer than HELD_S; the load then goes on."""
         key = store, digest
         if (file := self._files.get(key)) is None:
             if sum(not other.load.done() for other in self._files.values()) >= MAX_LOADING:
-                raise EngineAway("the gateway is loading too many files")
+                raise ClusterUnavailable("the gateway is loading too many files")
             file = self._files[key] = _RecentFile(start(self._load(store, digest), name="gateway file"))
         file.used_at = self._clock.monotonic()
         if not file.load.done():
             await first_of(file.load, self._clock.sleep(HELD_S))
         if not file.load.done():
-            raise EngineAway("the gateway is still loading the file")
+            raise ClusterUnavailable("the gateway is still loading the file")
         content = file.load.result()
-        if isinstance(content, FabricError):
+        if isinstance(content, CoordinationError):
             self._files.pop(key, None)
             raise content
         return content
 
-    async def _load(self, store: str, digest: str) -> bytes | FabricError:
+    async def _load(self, store: str, digest: str) -> bytes | CoordinationError:
         try:
             content = await (await self._link.files(store)).get(digest)
-        except FabricError as error:
+        except CoordinationError as error:
             return error
         self.expire(len(content))
         return content

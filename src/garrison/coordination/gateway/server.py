@@ -21,8 +21,8 @@ from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLin
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import (
-    EngineAway,
-    FabricError,
+    ClusterUnavailable,
+    CoordinationError,
     KeyTaken,
     PeerError,
     Refused,
@@ -30,7 +30,7 @@ from garrison.core.errors import (
 )
 from garrison.core.limits.rate import RateLimit
 from garrison.core.log import printable
-from garrison.core.rpc import TABLE, Acknowledged, Question, decode, encode_answer
+from garrison.core.rpc import TABLE, Acknowledged, Request, decode, encode_answer
 from garrison.core.tasks import Stop, TaskSet, first_of, follow, keep_running, pause
 
 log = logging.getLogger(__name__)
@@ -72,7 +72,7 @@ class Gateway:
         self.refused = 0
         """Requests beyond a node's rights, and invalid requests."""
         self.take_host_states: Callable[[str, bytes], Awaitable[None]] | None = None
-        self._handlers: dict[type[Question[Any]], Callable[[str, Any], Awaitable[Any]]] = {
+        self._handlers: dict[type[Request[Any]], Callable[[str, Any], Awaitable[Any]]] = {
             messages.GetEntry: self._get,
             messages.GetPage: self._page,
             messages.GetChanges: self._changes,
@@ -107,7 +107,7 @@ class Gateway:
         except PeerError as error:
             self._note_refusal(node, error.reason)
             return messages.encode_error(Refused(error.reason))
-        except (FabricError, Refused) as error:
+        except (CoordinationError, Refused) as error:
             return messages.encode_error(error)
         finally:
             self._asked[node] -= 1
@@ -135,10 +135,10 @@ class Gateway:
         if not rights.may_read(name):
             raise self._forbid(node, f"reading {printable(name, 64)}")
 
-    async def _get(self, node: str, asked: messages.GetEntry) -> messages.FoundEntry:
-        self._require_readable(node, asked.bucket)
-        bucket = await self._bucket(asked.bucket)
-        entry = await bucket.get(asked.key)
+    async def _get(self, node: str, request: messages.GetEntry) -> messages.FoundEntry:
+        self._require_readable(node, request.bucket)
+        bucket = await self._bucket(request.bucket)
+        entry = await bucket.get(request.key)
         return messages.FoundEntry(entry=None if entry is None else messages.change_row(entry))
 
     async def _follow(self, name: str, watched: _Watched, stop: Stop) -> None:
@@ -163,16 +163,16 @@ class Gateway:
             self._task_set.start(duty, name=name)
         await self._wait(watched.is_caught_up)
         if not watched.is_caught_up.is_set():
-            raise EngineAway(f"{name} is not known here yet")
+            raise ClusterUnavailable(f"{name} is not known here yet")
         return watched
 
     async def _wait(self, event: asyncio.Event) -> None:
         await first_of(event.wait(), self._clock.sleep(messages.HELD_S))
 
-    async def _page(self, node: str, asked: messages.GetPage) -> messages.EntryPage:
-        watched = await self._watch(node, asked.bucket)
+    async def _page(self, node: str, request: messages.GetPage) -> messages.EntryPage:
+        watched = await self._watch(node, request.bucket)
         position = watched.table.position
-        entries, more = watched.table.page(asked.after, messages.PAGE_BYTES)
+        entries, more = watched.table.page(request.after, messages.PAGE_BYTES)
         return messages.EntryPage(
             gate=self._link.node_name,
             epoch=watched.table.epoch,
@@ -181,10 +181,10 @@ class Gateway:
             more=more,
         )
 
-    async def _changes(self, node: str, asked: messages.GetChanges) -> messages.ChangePage:
-        watched, since = await self._watch(node, asked.bucket), asked.since
+    async def _changes(self, node: str, request: messages.GetChanges) -> messages.ChangePage:
+        watched, since = await self._watch(node, request.bucket), request.since
         table = watched.table
-        if asked.epoch != table.epoch:
+        if request.epoch != table.epoch:
             return messages.ChangePage(reset=True)
         if since == table.position:
             await self._wait(watched.changed)
@@ -195,8 +195,8 @@ class Gateway:
             position=since + len(changes), changes=[messages.change_row(change) for change in changes]
         )
 
-    async def _write(self, node: str, asked: messages.WriteEntry) -> messages.WrittenEntry:
-        name, key, value, expected = asked.bucket, asked.key, asked.value, asked.expected
+    async def _write(self, node: str, request: messages.WriteEntry) -> messages.WrittenEntry:
+        name, key, value, expected = request.bucket, request.key, request.value, request.expected
         if not rights.may_write(node, name, key, value):
             raise self._forbid(node, f"writing {printable(key, 64)} to {printable(name, 64)}")
         bucket = await self._bucket(name)
@@ -225,39 +225,39 @@ class Gateway:
             self._note_refusal(node, refusal.message)
             raise
 
-    async def _delete(self, node: str, asked: messages.DeleteEntry) -> Acknowledged:
-        name, key = asked.bucket, asked.key
+    async def _delete(self, node: str, request: messages.DeleteEntry) -> Acknowledged:
+        name, key = request.bucket, request.key
         if not rights.may_delete(node, name, key):
             raise self._forbid(node, f"deleting {printable(key, 64)} from {printable(name, 64)}")
-        await (await self._bucket(name)).delete(key, asked.expected)
+        await (await self._bucket(name)).delete(key, request.expected)
         return Acknowledged()
 
     # -- files, subjects, calls --------------------------------------------------------------------------------------
 
-    async def _file(self, node: str, asked: messages.GetChunk) -> messages.FileChunk:
-        name, offset = asked.store, asked.offset
+    async def _file(self, node: str, request: messages.GetChunk) -> messages.FileChunk:
+        name, offset = request.store, request.offset
         if name not in rights.READABLE_FILES:
             raise self._forbid(node, f"reading files of {printable(name, 64)}")
-        content = await self._files.get(name, asked.digest)
-        end = offset + (asked.length or messages.CHUNK_BYTES)
+        content = await self._files.get(name, request.digest)
+        end = offset + (request.length or messages.CHUNK_BYTES)
         return messages.FileChunk(size=len(content), data=content[offset:end])
 
-    async def _publish(self, node: str, asked: messages.PublishData) -> Acknowledged:
-        subject, data = asked.subject, asked.data
+    async def _publish(self, node: str, request: messages.PublishData) -> Acknowledged:
+        subject, data = request.subject, request.data
         if not rights.may_publish(node, subject, data):
             raise self._forbid(node, f"publishing on {printable(subject, 64)}")
         await self._link.publish(subject, data)
         return Acknowledged()
 
-    async def _host_states(self, node: str, asked: messages.PassHostStates) -> Acknowledged:
+    async def _host_states(self, node: str, request: messages.PassHostStates) -> Acknowledged:
         if self.take_host_states is None:
             raise Refused("This node keeps no host states")
-        await self.take_host_states(node, asked.batch)
+        await self.take_host_states(node, request.batch)
         return Acknowledged()
 
-    async def _call(self, node: str, asked: messages.RelayCall) -> messages.RelayedAnswer:
-        target, command = asked.node, asked.command
+    async def _call(self, node: str, request: messages.RelayCall) -> messages.RelayedAnswer:
+        target, command = request.node, request.command
         if command not in rights.CALLABLE:
             raise self._forbid(node, f"calling {printable(command, 64)}")
-        answer = await self._link.call(target, command, asked.data, asked.within_s)
+        answer = await self._link.call(target, command, request.data, request.within_s)
         return messages.RelayedAnswer(data=answer)

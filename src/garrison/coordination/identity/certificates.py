@@ -29,7 +29,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from garrison.core.entropy import Entropy
-from garrison.core.errors import ConfigError, Fault, StoreError
+from garrison.core.errors import ConfigError, Diagnostic, StoreError
 from garrison.core.files import write_atomic
 
 SERVER_NAME = "garrison-node"
@@ -111,7 +111,7 @@ def derive_authority(key: str, cluster_name: str) -> Authority:
 
 def _derive(key: str, cluster_name: str, salt: bytes, title: str) -> Authority:
     if len(key) != KEY_CHARACTERS or len(key.encode()) != KEY_CHARACTERS:
-        fault = Fault(
+        fault = Diagnostic(
             path="cluster key",
             line=0,
             found=f"a key of {len(key)} characters",

@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from garrison.coordination.identity.restricted_nodes import RestrictedNode, decode_issued, encode_issued
 from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, PeerError, Refused, StoreError
+from garrison.core.errors import CoordinationError, PeerError, Refused, StoreError
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, follow
 
@@ -65,7 +65,7 @@ class RestrictedNodeStore:
         try:
             await self._follow(await self._bucket(), stop)
         except Refused as error:  # a gateway of an earlier version refuses this
-            raise FabricError(str(error)) from error
+            raise CoordinationError(str(error)) from error
 
     async def _bucket(self) -> Bucket:
         return await self._link.bucket(BUCKET)

@@ -24,7 +24,7 @@ from pathlib import Path
 from garrison.coordination.escape import escape
 from garrison.coordination.identity.certificates import MEMBERSHIP_NAME, SERVER_NAME, IdentityFiles
 from garrison.coordination.identity.restricted_nodes import RestrictedNode, user_of
-from garrison.core.errors import ConfigError, Fault
+from garrison.core.errors import ConfigError, Diagnostic
 
 MAX_MEMBERS = 7
 MAX_REPLICAS = 5
@@ -108,8 +108,8 @@ def check_members(members: tuple[str, ...]) -> None:
         raise ConfigError([_fault(f"{count} nodes", "list one, three or five members; others need no entry")])
 
 
-def _fault(found: str, expected: str) -> Fault:
-    return Fault(path="<cluster><nodes>", line=0, found=found, expected=expected)
+def _fault(found: str, expected: str) -> Diagnostic:
+    return Diagnostic(path="<cluster><nodes>", line=0, found=found, expected=expected)
 
 
 def replicas(members: tuple[str, ...]) -> int:
@@ -283,6 +283,6 @@ def _text(value: str | Path) -> str:
     text = str(value)
     if any(not char.isprintable() for char in text):
         raise ConfigError(
-            [Fault(path=ascii(text), line=0, found="a control character", expected="a plain name")]
+            [Diagnostic(path=ascii(text), line=0, found="a control character", expected="a plain name")]
         )
     return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'

@@ -20,7 +20,7 @@ from garrison.coordination.stream_writer import store_messages
 from garrison.coordination.transfer import ENGINE
 from garrison.coordination.transfer_window import MIN_CHUNK_BYTES
 from garrison.core.entropy import Entropy
-from garrison.core.errors import EngineAway
+from garrison.core.errors import ClusterUnavailable
 
 MAX_LOG_BYTES, MAX_AGE_S = 512 << 20, 3 * 86400.0
 """Size and age beyond which the engine drops the oldest entries."""
@@ -35,7 +35,7 @@ class LogSpan(NamedTuple):
 
 
 class EngineLog:
-    """One log. All methods raise `FabricError` without the engine."""
+    """One log. All methods raise `CoordinationError` without the engine."""
 
     def __init__(self, connection: EngineConnection, name: str, entropy: Entropy) -> None:
         self._connection = connection
@@ -54,7 +54,7 @@ class EngineLog:
             except nats.js.errors.NotFoundError:
                 return LogSpan()
         if info.cluster is not None and info.cluster.replicas and not info.cluster.leader:
-            raise EngineAway(f"{self._stream} has no leader")
+            raise ClusterUnavailable(f"{self._stream} has no leader")
         return LogSpan(info.config.description or "?", max(1, info.state.first_seq), info.state.last_seq)
 
     async def read(self, sequence: int) -> tuple[datetime, bytes] | None:

@@ -82,7 +82,7 @@ class Prober:
         for context in (self._client, self._server):
             context.set_alpn_protocols([_PROBE_PROTOCOL])
 
-    def ask_engine(self, address: str, port: int, *, with_pings: bool = False) -> PortProbe:
+    def probe_engine(self, address: str, port: int, *, with_pings: bool = False) -> PortProbe:
         """Return who answers at an engine's port. `with_pings` also tries large packets, on the port for nodes only."""
         probe, connection = _connect(address, port)
         if connection is None:

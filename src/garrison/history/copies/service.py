@@ -16,13 +16,13 @@ import msgspec
 from msgspec import Meta, Struct
 
 from garrison.config.model import HistoryConfig
-from garrison.coordination.dispatcher import ask_over, handler
+from garrison.coordination.dispatcher import call_node, handler
 from garrison.coordination.link import ClusterLink
 from garrison.coordination.transfer import Chunk, Transfer
 from garrison.core.clock import Clock
 from garrison.core.errors import GarrisonError, PeerError, Refused
 from garrison.core.log import printable
-from garrison.core.rpc import ChunkQuestion, Count, Question, Via, row, text_limit
+from garrison.core.rpc import ChunkRequest, Count, Request, Via, rpc, text_limit
 from garrison.core.tasks import Stop, every
 from garrison.history.folder_store import SegmentFolder, locked
 from garrison.history.keeper import run_child
@@ -56,23 +56,23 @@ class SegmentNames(Struct, frozen=True):
     names: Annotated[tuple[SegmentName, ...], Meta(max_length=PAGE_NAMES)]
 
 
-class SegmentPiece(Struct, frozen=True):
+class SegmentChunk(Struct, frozen=True):
     """Bytes of a file, and its whole size. A node of 0.3.0 sends no size, and fewer than PIECE_BYTES at the end."""
 
     data: Annotated[bytes, Meta(max_length=PIECE_BYTES)]
     size: Count = 0
 
 
-@row("history_segments", Via.CALL)
-class ListSegments(Question[SegmentNames], frozen=True):
+@rpc("history_segments", Via.CALL)
+class ListSegments(Request[SegmentNames], frozen=True):
     """Lists a node's own segments whose names follow `after`."""
 
     kind: Kind
     after: SegmentName = ""
 
 
-@row("history_piece", Via.CALL)
-class ReadSegment(ChunkQuestion[SegmentPiece], frozen=True):
+@rpc("history_piece", Via.CALL)
+class ReadSegment(ChunkRequest[SegmentChunk], frozen=True):
     """Reads a piece of a node's own segment."""
 
     kind: Kind
@@ -92,21 +92,21 @@ class HistoryCopies:
         self.problems: list[str] = []
 
     @handler
-    async def _list(self, asked: ListSegments) -> SegmentNames:
-        segments = await asyncio.to_thread(SegmentFolder(self._logs, asked.kind).segments)
+    async def _list(self, request: ListSegments) -> SegmentNames:
+        segments = await asyncio.to_thread(SegmentFolder(self._logs, request.kind).segments)
         names = sorted(each.name for each in current(segments))
-        return SegmentNames(tuple(name for name in names if name > asked.after)[:PAGE_NAMES])
+        return SegmentNames(tuple(name for name in names if name > request.after)[:PAGE_NAMES])
 
     @handler
-    async def _read(self, asked: ReadSegment) -> SegmentPiece:
-        folder, segment = SegmentFolder(self._logs, asked.kind), decode_segment(asked.name)
+    async def _read(self, request: ReadSegment) -> SegmentChunk:
+        folder, segment = SegmentFolder(self._logs, request.kind), decode_segment(request.name)
 
-        def read() -> SegmentPiece:
-            if segment is None or not (asked.offset or folder.verify(segment.sealed)):
+        def read() -> SegmentChunk:
+            if segment is None or not (request.offset or folder.verify(segment.sealed)):
                 raise Refused("the node has no such segment")
             with (folder.path / segment.path).open("rb") as file:
-                file.seek(asked.offset)
-                return SegmentPiece(file.read(asked.length or PIECE_BYTES), os.fstat(file.fileno()).st_size)
+                file.seek(request.offset)
+                return SegmentChunk(file.read(request.length or PIECE_BYTES), os.fstat(file.fileno()).st_size)
 
         try:
             return await asyncio.to_thread(read)
@@ -155,7 +155,7 @@ class HistoryCopies:
     async def _fetch_all(self, folder: SegmentFolder) -> None:
         names = [""]
         for _ in range(MAX_PAGES):
-            page = await ask_over(self._link, folder.owner, ListSegments(folder.kind, names[-1]))
+            page = await call_node(self._link, folder.owner, ListSegments(folder.kind, names[-1]))
             names += page.names
             if len(page.names) < PAGE_NAMES:
                 break
@@ -171,7 +171,7 @@ class HistoryCopies:
     async def _fetch(self, folder: SegmentFolder, segment: Segment) -> bytes:
         async def move(offset: int, length: int, timeout_s: float) -> Chunk:
             question = ReadSegment(folder.kind, segment.name, offset, length=length)
-            piece = await ask_over(self._link, folder.owner, question, timeout_s)
+            piece = await call_node(self._link, folder.owner, question, timeout_s)
             has_more = len(piece.data) == PIECE_BYTES
             return Chunk(piece.data, piece.size or offset + len(piece.data) + has_more)
 

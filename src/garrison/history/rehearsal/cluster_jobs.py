@@ -15,18 +15,18 @@ from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import Refused
 from garrison.core.log import printable
-from garrison.core.rpc import read_question
+from garrison.core.rpc import decode_request
 from garrison.history.rehearsal.node_jobs import KeptJob, NodeJobs
 from garrison.history.rehearsal.orders import JobHeader, JobOrder, JobRequest, describe_task
 from garrison.history.rehearsal.rpc import (
     PIECE_BYTES,
     AskJobProgress,
-    JobPiece,
+    JobChunk,
     JobProgress,
     JobStatus,
     ReadJobReport,
     RunJob,
-    SendOrderPiece,
+    SendOrderChunk,
     ShowJob,
     StartJob,
     pieces_of,
@@ -64,7 +64,7 @@ class ClusterJobs:
     async def start(self, question: StartJob) -> JobHeader:
         """Return the header of the new job. `Refused` for an invalid request, or if this node has too many jobs."""
         request = await asyncio.to_thread(
-            read_question, bytes(self._own.uploaded(question.upload)), JobRequest
+            decode_request, bytes(self._own.uploaded(question.upload)), JobRequest
         )
         kind, about = describe_task(request.task)
         header = JobHeader(
@@ -94,12 +94,12 @@ class ClusterJobs:
             return members
         raise Refused(f"No agent is in the group '{printable(group)}'", 1000)
 
-    async def _send(self, node: str, pieces: Sequence[JobPiece]) -> None:
+    async def _send(self, node: str, pieces: Sequence[JobChunk]) -> None:
         upload, order = pieces[0].upload, b"".join(piece.data for piece in pieces)
 
         async def move(offset: int, length: int, timeout_s: float) -> Chunk:
             data = order[offset : offset + length]
-            await self._dispatcher.ask(node, SendOrderPiece(JobPiece(upload, offset, data)), timeout_s)
+            await self._dispatcher.ask(node, SendOrderChunk(JobChunk(upload, offset, data)), timeout_s)
             return Chunk(data, len(order))
 
         await self._dispatcher.transfers.run(
@@ -114,10 +114,10 @@ class ClusterJobs:
         await self._dispatcher.ask(node, RunJob(upload))
 
     @handler
-    async def show(self, question: ShowJob) -> JobStatus:
+    async def show(self, request: ShowJob) -> JobStatus:
         """Return the job's status. The first call after the end merges the reports, and later calls repeat its answer."""
-        job = self._own.find(question.job)
-        if question.stop:
+        job = self._own.find(request.job)
+        if request.stop:
             job.stop.set()
         async with job.lock:
             if job.final is None:
@@ -131,7 +131,7 @@ class ClusterJobs:
         """Ask the nodes that are not finished. A stop is repeated, because a node may have missed it."""
         known = dict.fromkeys(job.header.nodes, JobProgress(state="waiting")) | job.nodes
         unfinished = [node for node, progress in known.items() if not progress.is_over]
-        answers, failures = await self._dispatcher.ask_all(
+        answers, failures = await self._dispatcher.call_all(
             unfinished, AskJobProgress(job.header.id, job.stop.is_set())
         )
         now = self._clock.monotonic()

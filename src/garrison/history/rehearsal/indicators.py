@@ -16,7 +16,7 @@ from collections.abc import Iterable, Iterator
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 
 from garrison.analysis.patterns.prefilter import Prefilter
-from garrison.core.errors import Fault, RuleError
+from garrison.core.errors import Diagnostic, RuleError
 from garrison.core.log import printable
 from garrison.history.rehearsal.orders import MAX_INDICATORS
 
@@ -53,7 +53,7 @@ def read_indicators(text: str, path: str) -> tuple[str, ...]:
                 else "write an address, a network, a domain or a hash"
             )
             faults.append(
-                Fault(
+                Diagnostic(
                     path=path,
                     line=number,
                     found=f"'{printable(word, 80)}' is no indicator",
@@ -62,7 +62,7 @@ def read_indicators(text: str, path: str) -> tuple[str, ...]:
             )
     if not faults and not 0 < len(found) <= MAX_INDICATORS:
         expected = f"write 1 to {MAX_INDICATORS:,}, one on each line"
-        faults.append(Fault(path=path, line=0, found=f"{len(found):,} indicators", expected=expected))
+        faults.append(Diagnostic(path=path, line=0, found=f"{len(found):,} indicators", expected=expected))
     if faults:
         raise RuleError(faults)
     return tuple(found)

@@ -14,7 +14,7 @@ from garrison.coordination.dispatcher import handler
 from garrison.core.clock import Clock
 from garrison.core.errors import GarrisonError, Refused
 from garrison.core.process import die_with_parent, exit_text, python_command
-from garrison.core.rpc import Acknowledged, decode, encode, read_question
+from garrison.core.rpc import Acknowledged, decode, decode_request, encode
 from garrison.core.tasks import Stop, TaskSet, pause
 from garrison.history.rehearsal.orders import JobHeader, JobOrder, ProcessOrder
 from garrison.history.rehearsal.rpc import (
@@ -22,14 +22,14 @@ from garrison.history.rehearsal.rpc import (
     PIECE_BYTES,
     UNKNOWN_JOB,
     AskJobProgress,
-    JobPiece,
+    JobChunk,
     JobProgress,
     JobStatus,
     ListJobs,
     ReadJobReport,
     RunJob,
-    SendOrderPiece,
-    SendRequestPiece,
+    SendOrderChunk,
+    SendRequestChunk,
 )
 from garrison.history.rehearsal.status import failed
 
@@ -111,14 +111,14 @@ class NodeJobs:
         return self._uploads[upload][1]
 
     @handler
-    async def _request_piece(self, question: SendRequestPiece) -> Acknowledged:
-        return self._store(question.piece)
+    async def _request_piece(self, request: SendRequestChunk) -> Acknowledged:
+        return self._store(request.piece)
 
     @handler
-    async def _order_piece(self, question: SendOrderPiece) -> Acknowledged:
-        return self._store(question.piece)
+    async def _order_piece(self, request: SendOrderChunk) -> Acknowledged:
+        return self._store(request.piece)
 
-    def _store(self, piece: JobPiece) -> Acknowledged:
+    def _store(self, piece: JobChunk) -> Acknowledged:
         """Add a piece to its upload. A new upload replaces the oldest one, and a repeated piece changes nothing."""
         if piece.offset == 0:
             _, known = self._uploads.pop(piece.upload, (0.0, bytearray()))
@@ -132,9 +132,9 @@ class NodeJobs:
         return Acknowledged()
 
     @handler
-    async def run_order(self, question: RunJob) -> Acknowledged:
+    async def run_order(self, request: RunJob) -> Acknowledged:
         """Begin the order of another node."""
-        self.begin(await asyncio.to_thread(read_question, bytes(self.uploaded(question.upload)), JobOrder))
+        self.begin(await asyncio.to_thread(decode_request, bytes(self.uploaded(request.upload)), JobOrder))
         return Acknowledged()
 
     def begin(self, order: JobOrder) -> KeptJob:
@@ -151,15 +151,15 @@ class NodeJobs:
         return job
 
     @handler
-    async def list_jobs(self, question: ListJobs) -> list[JobHeader]:
+    async def list_jobs(self, request: ListJobs) -> list[JobHeader]:
         """Return the headers, the newest first."""
         return [job.header for job in reversed(self._jobs.values())]
 
     @handler
-    async def progress(self, question: AskJobProgress) -> JobProgress:
+    async def progress(self, request: AskJobProgress) -> JobProgress:
         """Return the job's progress on this node."""
-        job = self.find(question.job)
-        if question.stop:
+        job = self.find(request.job)
+        if request.stop:
             job.stop.set()
             if job.progress.state == "waiting" and job.task is not None:
                 job.task.cancel()
@@ -167,10 +167,10 @@ class NodeJobs:
         return job.progress
 
     @handler
-    async def report_piece(self, question: ReadJobReport) -> bytes:
+    async def report_piece(self, request: ReadJobReport) -> bytes:
         """Return a piece of the job's report."""
-        return self.find(question.job).report[
-            question.offset : question.offset + (question.length or PIECE_BYTES)
+        return self.find(request.job).report[
+            request.offset : request.offset + (request.length or PIECE_BYTES)
         ]
 
     async def _run_job(self, job: KeptJob, order: JobOrder) -> None:

@@ -2,8 +2,8 @@
 
 Requests, orders and reports may be longer than one message, so they travel in pieces:
 
-    tool ─▶ its node     SendRequestPiece ..., StartJob, ShowJob ...
-    node ─▶ each node    SendOrderPiece ..., RunJob, AskJobProgress ..., ReadJobReport ...
+    tool ─▶ its node     SendRequestChunk ..., StartJob, ShowJob ...
+    node ─▶ each node    SendOrderChunk ..., RunJob, AskJobProgress ..., ReadJobReport ...
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from msgspec import Meta
 from garrison.core.errors import Refused
 from garrison.core.rpc import (
     Acknowledged,
-    ChunkQuestion,
-    Question,
-    SignedQuestion,
+    ChunkRequest,
+    Request,
+    SignedRequest,
     Via,
     encode,
-    row,
+    rpc,
     text_limit,
 )
 from garrison.history.rehearsal.changes import RehearsalResult
@@ -84,7 +84,7 @@ class JobStatus(JobValue, frozen=True, kw_only=True):
     over_limit: tuple[int, ...] = ()
 
 
-class JobPiece(JobValue, frozen=True):
+class JobChunk(JobValue, frozen=True):
     """A piece of an encoded request or order. The node keeps it until `StartJob` or `RunJob` names the `upload`."""
 
     upload: JobId
@@ -92,64 +92,64 @@ class JobPiece(JobValue, frozen=True):
     data: Annotated[bytes, Meta(max_length=PIECE_BYTES)]
 
 
-@row("job_request_piece", Via.SOCKET)
-class SendRequestPiece(Question[Acknowledged], frozen=True):
+@rpc("job_request_piece", Via.SOCKET)
+class SendRequestChunk(Request[Acknowledged], frozen=True):
     """Store a piece of a `JobRequest`."""
 
-    piece: JobPiece
+    piece: JobChunk
 
 
-@row("job_start", Via.SOCKET)
-class StartJob(SignedQuestion[JobHeader], frozen=True):
+@rpc("job_start", Via.SOCKET)
+class StartJob(SignedRequest[JobHeader], frozen=True):
     """Start the uploaded `JobRequest` on all nodes."""
 
     upload: JobId
 
 
-@row("job_show", Via.SOCKET)
-class ShowJob(Question[JobStatus], frozen=True):
+@rpc("job_show", Via.SOCKET)
+class ShowJob(Request[JobStatus], frozen=True):
     """Return the progress of all nodes, and at the end the result. `stop` ends the job early."""
 
     job: JobId
     stop: bool = False
 
 
-@row("job_list", Via.SOCKET)
-class ListJobs(Question[list[JobHeader]], frozen=True):
+@rpc("job_list", Via.SOCKET)
+class ListJobs(Request[list[JobHeader]], frozen=True):
     """Return the jobs that this node keeps, the newest first."""
 
 
-@row("job_order_piece", Via.CALL)
-class SendOrderPiece(Question[Acknowledged], frozen=True):
+@rpc("job_order_piece", Via.CALL)
+class SendOrderChunk(Request[Acknowledged], frozen=True):
     """Store a piece of a `JobOrder`."""
 
-    piece: JobPiece
+    piece: JobChunk
 
 
-@row("job_run", Via.CALL)
-class RunJob(Question[Acknowledged], frozen=True):
+@rpc("job_run", Via.CALL)
+class RunJob(Request[Acknowledged], frozen=True):
     """Run the uploaded `JobOrder` on this node."""
 
     upload: JobId
 
 
-@row("job_progress", Via.CALL)
-class AskJobProgress(Question[JobProgress], frozen=True):
+@rpc("job_progress", Via.CALL)
+class AskJobProgress(Request[JobProgress], frozen=True):
     """Return this node's progress. `stop` ends its part early."""
 
     job: JobId
     stop: bool = False
 
 
-@row("job_report", Via.CALL)
-class ReadJobReport(ChunkQuestion[bytes], frozen=True):
+@rpc("job_report", Via.CALL)
+class ReadJobReport(ChunkRequest[bytes], frozen=True):
     """Return a part of this node's encoded report; PIECE_BYTES without a length."""
 
     job: JobId
     offset: Amount
 
 
-def pieces_of(value: JobRequest | JobOrder) -> list[JobPiece]:
+def pieces_of(value: JobRequest | JobOrder) -> list[JobChunk]:
     """Return the pieces of a value; its digest names the upload. `Refused` if it is too large."""
     data = encode(value)
     if len(data) > MAX_ORDER_BYTES:
@@ -157,4 +157,4 @@ def pieces_of(value: JobRequest | JobOrder) -> list[JobPiece]:
             f"The job has {len(data):,} bytes in its encoded form; the limit is {MAX_ORDER_BYTES:,}", 1000
         )
     upload = hashlib.sha256(data).hexdigest()[:16]
-    return [JobPiece(upload, at, data[at : at + PIECE_BYTES]) for at in range(0, len(data), PIECE_BYTES)]
+    return [JobChunk(upload, at, data[at : at + PIECE_BYTES]) for at in range(0, len(data), PIECE_BYTES)]

@@ -16,7 +16,7 @@ from garrison.coordination.escape import escape, unescape
 from garrison.coordination.gateway.rights import ALERTS
 from garrison.coordination.link import ClusterLink
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, PeerError, Refused
+from garrison.core.errors import CoordinationError, PeerError, Refused
 from garrison.core.limits.rate import RateLimit
 from garrison.core.tasks import Stop, TaskSet, keep_running, pause
 from garrison.history.search.live import (
@@ -182,7 +182,7 @@ class AlertStream:
                 try:
                     await self._link.publish(WANTED, encode_live(ListenRequest(self._link.node_name, level)))
                     was_wanted = level is not None
-                except FabricError as error:
+                except CoordinationError as error:
                     log.debug("The request for live alerts was not published: %s", error)
             await pause(self._clock, INTEREST_EVERY_S, news)
 
@@ -211,7 +211,7 @@ class AlertStream:
     async def _publish(self, batch: AlertBatch) -> None:
         try:
             await self._link.publish(f"{ALERTS}.{escape(self._link.node_name)}", encode_live(batch))
-        except FabricError as error:
+        except CoordinationError as error:
             log.debug("Alerts were not published: %s", error)
 
     def _deliver(self, node: str, batch: AlertBatch) -> None:
@@ -250,5 +250,5 @@ class AlertStream:
                     except PeerError as error:
                         if self._log_limit.allows(subject, self._clock.monotonic()):
                             log.warning("A message about alerts was ignored: %s", error.reason)
-            except FabricError:
+            except CoordinationError:
                 await pause(self._clock, 1.0, stop)

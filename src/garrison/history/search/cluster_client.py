@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from garrison.coordination.dispatcher import gather_answers
 from garrison.coordination.identity.node_info import NodeInfo
-from garrison.core.errors import FabricError, Refused
+from garrison.core.errors import CoordinationError, Refused
 from garrison.history.search import merge
 from garrison.history.search.hints import doubtful_fields, field_hint, probe_for, text_hints
 from garrison.history.search.merge import MergedAlert
@@ -114,7 +114,7 @@ class ClusterSearch:
             request = replace(request, filter=replace(request.filter, owner=node))
         reply = await self.port.ask(holder or node, request)
         if not isinstance(reply, kind):
-            raise FabricError("a reply to another search request")
+            raise CoordinationError("a reply to another search request")
         return reply
 
     async def gather(self, request: SearchRequest, kind: type[Counted]) -> dict[str, Counted]:
@@ -124,7 +124,7 @@ class ClusterSearch:
         silent = {
             node: f"the node did not answer: {each}"
             for node, each in failures.items()
-            if isinstance(each, FabricError)
+            if isinstance(each, CoordinationError)
         }
         faults = {node: _failure_text(error) for node, error in failures.items()} | silent | self._missing
         for node in (*silent, *self._missing):

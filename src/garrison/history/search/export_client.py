@@ -16,13 +16,13 @@ from collections.abc import AsyncGenerator, AsyncIterator
 import orjson
 from msgspec.structs import replace
 
-from garrison.core.errors import FabricError, Refused, StoreError
+from garrison.core.errors import CoordinationError, Refused, StoreError
 from garrison.core.process import die_with_parent, python_command
 from garrison.history.folder_store import EXPORT_PREFIX, make_root
 from garrison.history.search.cluster_client import ClusterSearch, NodeOutcome
 from garrison.history.search.messages import (
     AlertFilter,
-    ExportPiece,
+    ExportChunk,
     ExportRecords,
     FindAlerts,
     FoundAlerts,
@@ -89,11 +89,11 @@ async def _blocks(search: ClusterSearch, nodes: list[str], wanted: AlertFilter, 
 
     check()
     for node in nodes:
-        piece, waiting = ExportPiece(), b""
+        piece, waiting = ExportChunk(), b""
         while not piece.is_last:
             # Later requests only name the export, so they need no long list of agents.
             asked = replace(wanted, readable=()) if piece.token else wanted
-            piece = await search.ask(node, ExportRecords(filter=asked, token=piece.token), ExportPiece)
+            piece = await search.ask(node, ExportRecords(filter=asked, token=piece.token), ExportChunk)
             waiting += piece.data
             if piece.faults:
                 search.outcomes[node] = NodeOutcome(fault=f"a file cannot be read: {piece.faults[0]}")
@@ -101,5 +101,5 @@ async def _blocks(search: ClusterSearch, nodes: list[str], wanted: AlertFilter, 
             if len(waiting) >= BLOCK_BYTES or piece.is_last or not piece.data:
                 lines, end, waiting = waiting.rpartition(b"\n")
                 if len(waiting) > 2 * MAX_LINE_BYTES:
-                    raise FabricError("a node sent a line without an end")
+                    raise CoordinationError("a node sent a line without an end")
                 yield node, lines + end

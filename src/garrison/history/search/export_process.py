@@ -18,7 +18,7 @@ from pathlib import Path
 
 from garrison.core.spreadsheet import guard_cell
 from garrison.history.columns import CHOSEN, COPIED, parsed
-from garrison.history.database import PARQUET, HistoryEngine, file_list
+from garrison.history.database import PARQUET, HistoryDatabase, file_list
 from garrison.history.search.messages import LENGTH_BYTES, MAX_ANSWER_BYTES, framed
 from garrison.history.text import from_engine_text
 
@@ -32,7 +32,7 @@ def _read() -> bytes:
     return sys.stdin.buffer.read(int.from_bytes(sys.stdin.buffer.read(LENGTH_BYTES)))
 
 
-def _loaded(engine: HistoryEngine) -> Iterator[str]:
+def _loaded(engine: HistoryDatabase) -> Iterator[str]:
     """Give each block of the input to the engine, and yield the name of its node."""
     while node := _read():
         engine.clear()
@@ -46,7 +46,7 @@ def _cell(value: object) -> object:
     return guard_cell(text) if isinstance(text, str) else text
 
 
-def _as_csv(engine: HistoryEngine, select: str) -> Iterator[bytes]:
+def _as_csv(engine: HistoryDatabase, select: str) -> Iterator[bytes]:
     """Yield the rows of each block. The byte order mark tells spreadsheets that the file is UTF-8."""
     head = codecs.BOM_UTF8 + ",".join(("timestamp", *_CSV_COLUMNS)).encode() + b"\r\n"
     columns = ", ".join(f'"{name}"' for name in _CSV_COLUMNS)
@@ -61,7 +61,7 @@ def _as_csv(engine: HistoryEngine, select: str) -> Iterator[bytes]:
         yield head
 
 
-def _as_parquet(engine: HistoryEngine, select: str, folder: Path) -> Iterator[bytes]:
+def _as_parquet(engine: HistoryDatabase, select: str, folder: Path) -> Iterator[bytes]:
     files: list[Path] = []
     room = shutil.disk_usage(folder).free * MAX_FREE_SHARE
 
@@ -87,7 +87,7 @@ def _as_parquet(engine: HistoryEngine, select: str, folder: Path) -> Iterator[by
 def main(form: str, logs: str, folder: str) -> None:
     """Convert standard input to standard output."""
     os.nice(NICE)
-    engine = HistoryEngine(Path(logs))
+    engine = HistoryDatabase(Path(logs))
     lines = parsed("alerts", engine.lines_path)  # exported events have the form of alerts
     select = f"""SELECT ? AS node, *, record ->> '$.full_log' AS "event.original" FROM ({lines})"""
     for piece in _as_csv(engine, select) if form == "csv" else _as_parquet(engine, select, Path(folder)):

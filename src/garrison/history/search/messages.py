@@ -100,7 +100,7 @@ class CountValues(SearchMessage, frozen=True, kw_only=True, tag="count"):
 
 
 class ExportRecords(SearchMessage, frozen=True, kw_only=True, tag="export"):
-    """Begins an export, or continues the one with `token`. The reply is the next `ExportPiece`."""
+    """Begins an export, or continues the one with `token`. The reply is the next `ExportChunk`."""
 
     filter: AlertFilter
     token: Id = ""
@@ -197,7 +197,7 @@ class CountedValues(SearchResult, frozen=True, kw_only=True, tag="counted"):
     is_exact: bool = True
 
 
-class ExportPiece(SearchResult, frozen=True, kw_only=True, tag="piece"):
+class ExportChunk(SearchResult, frozen=True, kw_only=True, tag="piece"):
     """The next bytes of JSON lines; a line may continue in the next piece."""
 
     data: bytes = b""
@@ -211,7 +211,7 @@ class SearchFailure(SearchMessage, frozen=True, kw_only=True, tag="failed"):
     reason: Text
 
 
-SearchReply = FoundAlerts | CountedAlerts | CountedValues | ExportPiece | SearchFailure
+SearchReply = FoundAlerts | CountedAlerts | CountedValues | ExportChunk | SearchFailure
 
 T = TypeVar("T")
 _encode = msgspec.msgpack.Encoder().encode

@@ -12,10 +12,10 @@ from typing import Annotated
 
 from msgspec import Struct
 
-from garrison.coordination.dispatcher import ask_over, handler
+from garrison.coordination.dispatcher import call_node, handler
 from garrison.coordination.link import ClusterLink
 from garrison.core.errors import PeerError, Refused
-from garrison.core.rpc import Question, Via, row, text_limit
+from garrison.core.rpc import Request, Via, rpc, text_limit
 from garrison.history.search.cluster_client import Deletion
 from garrison.history.search.messages import (
     SEARCH_S,
@@ -43,23 +43,23 @@ class SearchedNodes(Struct, frozen=True):
     deletions: Sequence[Deletion] = ()
 
 
-@row("search", Via.CALL, REPLY_WITHIN_S)
-class SearchHistory(Question[EncodedReply], frozen=True):
+@rpc("search", Via.CALL, REPLY_WITHIN_S)
+class SearchHistory(Request[EncodedReply], frozen=True):
     """Runs an encoded `SearchRequest` on the asked node."""
 
     request: bytes
 
 
-@row("search_node", Via.SOCKET)
-class SearchNode(Question[EncodedReply], frozen=True):
+@rpc("search_node", Via.SOCKET)
+class SearchNode(Request[EncodedReply], frozen=True):
     """Runs an encoded `SearchRequest` on `node`."""
 
     node: Annotated[str, text_limit(128)]
     request: bytes
 
 
-@row("searched_nodes", Via.SOCKET)
-class ListSearchedNodes(Question[SearchedNodes], frozen=True):
+@rpc("searched_nodes", Via.SOCKET)
+class ListSearchedNodes(Request[SearchedNodes], frozen=True):
     """Lists the nodes of a search."""
 
 
@@ -88,16 +88,16 @@ class AlertSearch:
         )
 
     @handler
-    async def _search(self, asked: SearchHistory) -> EncodedReply:
-        return EncodedReply(await self._searches.answer(asked.request))
+    async def _search(self, request: SearchHistory) -> EncodedReply:
+        return EncodedReply(await self._searches.answer(request.request))
 
     @handler
-    async def _forward(self, asked: SearchNode) -> EncodedReply:
-        question = SearchHistory(asked.request)
-        if asked.node == self._link.node_name:
+    async def _forward(self, request: SearchNode) -> EncodedReply:
+        question = SearchHistory(request.request)
+        if request.node == self._link.node_name:
             return await self._search(question)
-        return await ask_over(self._link, asked.node, question)
+        return await call_node(self._link, request.node, question)
 
     @handler
-    async def _list(self, asked: ListSearchedNodes) -> SearchedNodes:
+    async def _list(self, request: ListSearchedNodes) -> SearchedNodes:
         return self._nodes()

@@ -26,7 +26,7 @@ from garrison.history.search.messages import (
     AlertFilter,
     CountAlerts,
     CountValues,
-    ExportPiece,
+    ExportChunk,
     ExportRecords,
     FindAlerts,
     SearchReply,
@@ -124,7 +124,7 @@ def _read(
             alarm.join()
 
 
-def export(logs: Path, request: ExportRecords) -> Iterator[ExportPiece]:
+def export(logs: Path, request: ExportRecords) -> Iterator[ExportChunk]:
     """Yield the JSON lines of all matches in pieces, the oldest first. Empty pieces show that the search goes on."""
     wanted, statement = request.filter, export_statement(request.filter)
     waiting, sent_at = bytearray(), time.monotonic()
@@ -132,7 +132,7 @@ def export(logs: Path, request: ExportRecords) -> Iterator[ExportPiece]:
         for rows in reader.stream(_candidates(reader, wanted), *statement):
             waiting += b"".join([record_line(text, wanted.kind).strip() + b"\n" for (text,) in rows])
             while len(waiting) >= MAX_ANSWER_BYTES or time.monotonic() - sent_at > request.within_s / 2:
-                yield ExportPiece(data=bytes(waiting[:MAX_ANSWER_BYTES]))
+                yield ExportChunk(data=bytes(waiting[:MAX_ANSWER_BYTES]))
                 del waiting[:MAX_ANSWER_BYTES]
                 sent_at = time.monotonic()
-        yield ExportPiece(data=bytes(waiting), is_last=True, faults=tuple(reader.faults[:MAX_FAULTS]))
+        yield ExportChunk(data=bytes(waiting), is_last=True, faults=tuple(reader.faults[:MAX_FAULTS]))

@@ -19,13 +19,13 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from garrison.core.errors import FabricError, PeerError, Refused
+from garrison.core.errors import CoordinationError, PeerError, Refused
 from garrison.core.process import die_with_parent, python_command
 from garrison.core.tasks import Stop
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.search.messages import (
     LENGTH_BYTES,
-    ExportPiece,
+    ExportChunk,
     ExportRecords,
     decode_reply,
     decode_request,
@@ -128,7 +128,7 @@ class SearchService:
                     return await self._export(request.token, data)
             return await self._search(data, request.within_s)
         except TimeoutError as error:
-            raise FabricError("the search took too long and was stopped") from error
+            raise CoordinationError("the search took too long and was stopped") from error
 
     async def _search(self, data: bytes, within_s: float) -> bytes:
         await self._wait_for_slot()
@@ -152,7 +152,7 @@ class SearchService:
         child, following = None, secrets.token_hex(16)
         try:
             child = self._resume(token) if token else await self._child_for(data)
-            piece = decode_reply(await child.reply(), ExportPiece)
+            piece = decode_reply(await child.reply(), ExportChunk)
             if not piece.is_last:
                 loop = asyncio.get_running_loop()
                 self._exports[following] = (
@@ -201,7 +201,7 @@ class SearchService:
                     writer.close()
             await self.end()
         log.error("The process that searches alerts exits immediately.")
-        raise FabricError("the process that searches alerts exits immediately")
+        raise CoordinationError("the process that searches alerts exits immediately")
 
     async def _connected(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Return a connection to a new child."""
@@ -230,12 +230,12 @@ class SearchService:
 
 
 async def read_frame(reader: asyncio.StreamReader, max_bytes: int) -> bytes:
-    """Return the data of a child's next frame. Raises `FabricError`."""
+    """Return the data of a child's next frame. Raises `CoordinationError`."""
     try:
         size = int.from_bytes(await reader.readexactly(LENGTH_BYTES))
         if size > max_bytes:
-            raise FabricError("the reply of the search is too long")
+            raise CoordinationError("the reply of the search is too long")
         return await reader.readexactly(size)
     except (asyncio.IncompleteReadError, ConnectionError) as error:
         log.error("A search ended without a reply.")
-        raise FabricError("the search ended without a reply") from error
+        raise CoordinationError("the search ended without a reply") from error

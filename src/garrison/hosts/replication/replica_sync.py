@@ -8,18 +8,18 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from garrison.coordination.dispatcher import ask_over, gather_answers, handler
+from garrison.coordination.dispatcher import call_node, gather_answers, handler
 from garrison.coordination.link import ClusterLink
 from garrison.coordination.nats.log_store import EngineLog, LogSpan
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, Refused, StoreError
+from garrison.core.errors import CoordinationError, Refused, StoreError
 from garrison.core.log import printable
-from garrison.core.rpc import Question, Via, row
+from garrison.core.rpc import Request, Via, rpc
 from garrison.core.tasks import Stop, Wakeup, first_of, pause, run_all
 from garrison.hosts.replication.positions import better_nodes, continues, next_sequence
 from garrison.hosts.replication.snapshots import HostSnapshots
 from garrison.hosts.replication.writer_client import WriterProcess
-from garrison.hosts.replication.writer_commands import ApplyEntries, CheckStore, OpenStore, WriterOrder
+from garrison.hosts.replication.writer_commands import ApplyEntries, CheckStore, OpenStore, WriterCommand
 from garrison.hosts.schema import REPAIRING, RESTORED, SUSPECT
 from garrison.hosts.store.batch import BatchOutcome, LogPosition
 
@@ -36,8 +36,8 @@ MAX_ENTRIES = 16
 """Entries of one transaction."""
 
 
-@row("hosts_position", Via.CALL)
-class ShowHostPosition(Question[LogPosition], frozen=True):
+@rpc("hosts_position", Via.CALL)
+class ShowHostPosition(Request[LogPosition], frozen=True):
     """Return the place of a node's store in the log."""
 
 
@@ -70,7 +70,7 @@ class HostReplica:
         self.problem = ""
 
     @handler
-    async def _position(self, asked: ShowHostPosition) -> LogPosition:
+    async def _position(self, request: ShowHostPosition) -> LogPosition:
         return self.position
 
     async def reach(self, sequence: int, within_s: float) -> bool:
@@ -100,7 +100,7 @@ class HostReplica:
             self.snapshots.expire()
             try:
                 has_more = await self.step()
-            except FabricError as error:
+            except CoordinationError as error:
                 log.debug("The log of host states is not readable: %s", error)
                 await pause(self._clock, RETRY_S, stop)
             except StoreError as error:
@@ -115,7 +115,7 @@ class HostReplica:
                     await first_of(self.wakeup.wait(stop), self._clock.sleep(POLL_S))
 
     async def step(self) -> bool:
-        """Apply some entries; return True when there are more. Raises `FabricError` or `StoreError`."""
+        """Apply some entries; return True when there are more. Raises `CoordinationError` or `StoreError`."""
         await self._open()
         span = self._span = await self._entries.span()
         is_adrift = bool(span.id) and not continues(self.position, span)
@@ -177,15 +177,15 @@ class HostReplica:
 
     async def _copy_better_store(self, span: LogSpan) -> bool:
         """Return True after the store was replaced; False when no node has a better one."""
-        asked = {node: ask_over(self._link, node, ShowHostPosition()) for node in self._peers()}
+        asked = {node: call_node(self._link, node, ShowHostPosition()) for node in self._peers()}
         positions, faults = (await gather_answers(asked)).answers, []
         if (await self._entries.span()).id != span.id:
-            raise FabricError("the log is new")
+            raise CoordinationError("the log is new")
         for node in better_nodes(self.position, positions, span):
             self.problem = self.problem or f"the host states are being copied from {node}"
             try:
                 copy = await self.snapshots.fetch(node)
-            except (FabricError, Refused, OSError) as error:
+            except (CoordinationError, Refused, OSError) as error:
                 faults.append(f"the copy from {node} failed: {error}")
                 continue
             await self._order(OpenStore(str(copy)))
@@ -195,7 +195,7 @@ class HostReplica:
             raise StoreError(str(self._path), faults[0])
         return False
 
-    async def _order(self, order: WriterOrder) -> None:
+    async def _order(self, order: WriterCommand) -> None:
         reply = await self._writer.ask(order)
         self.position = reply.position
         self._advanced.set()

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.errors import FabricError, Refused
+from garrison.core.errors import CoordinationError, Refused
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, Wakeup, pause
 from garrison.hosts.replication.intake import HostIntake
@@ -52,7 +52,7 @@ class BatchSender:
             try:
                 await self.flush()
                 failures, self.problem = 0, ""
-            except (FabricError, Refused) as error:
+            except (CoordinationError, Refused) as error:
                 failures += 1
                 self.wakeup.set()
                 if failures == MAX_QUIET_FAILURES:
@@ -61,11 +61,11 @@ class BatchSender:
 
     async def finish(self, within_s: float) -> None:
         """Try to send the rest at the node's end. Integrity checks repair a failure."""
-        with suppress(FabricError, Refused, TimeoutError):
+        with suppress(CoordinationError, Refused, TimeoutError):
             await asyncio.wait_for(self.flush(), within_s)
 
     async def flush(self) -> None:
-        """Return when all messages so far are in the log. After `FabricError` or `Refused`, they still wait."""
+        """Return when all messages so far are in the log. After `CoordinationError` or `Refused`, they still wait."""
         async with self._turn:
             await self._flush()
 

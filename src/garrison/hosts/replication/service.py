@@ -23,7 +23,7 @@ from garrison.coordination.nats.log_store import EngineLog
 from garrison.core.batches import batched
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
-from garrison.core.errors import FabricError, PeerError, Refused, StoreError
+from garrison.core.errors import CoordinationError, PeerError, Refused, StoreError
 from garrison.core.tasks import Stop, Wakeup, first_of, pause
 from garrison.hosts.reader import RunningSync, TableFacts, read_hosts
 from garrison.hosts.replication.replica_sync import APPENDED, HostReplica
@@ -139,13 +139,15 @@ class HostStates:
         await self._sender.flush()  # the next batch may go to another gateway
 
     async def clear(self, agents: Iterable[int], tables: Iterable[HostTable]) -> None:
-        """Move the present rows into the history, and return when this node shows that. `FabricError` otherwise."""
+        """Move the present rows into the history, and return when this node shows that. `CoordinationError` otherwise."""
         if isinstance(self._deps.link, GatewayLink):
             raise Refused("A restricted node has no host states: ask a node that holds the key", 4000)
         names = [table.name for table in tables]
         for some in batched(agents, MAX_ORDERED):
             if not await self._order(HostBatch(cleared=[(agent, name) for agent in some for name in names])):
-                raise FabricError("the cluster has taken the change, but this node has not applied it yet")
+                raise CoordinationError(
+                    "the cluster has taken the change, but this node has not applied it yet"
+                )
 
     def remove(self, agent: str) -> None:
         """End the rows of a removed agent soon, if this node is the master or becomes it within ELECTION_S."""
@@ -171,7 +173,7 @@ class HostStates:
             await link.ask(PassHostStates(entry))
             return 0
         sequence = await self._log.append(entry)
-        with suppress(FabricError):  # the nodes also poll
+        with suppress(CoordinationError):  # the nodes also poll
             await link.publish(APPENDED, b"")
         if sequence > MAX_LEAD:
             await self.replica.reach(sequence - MAX_LEAD, APPLIED_WITHIN_S)
@@ -200,7 +202,7 @@ class HostStates:
                 if clock.monotonic() >= upkeep_at and self.moment and self._deps.may_delete():
                     upkeep_at = clock.monotonic() + UPKEEP_EVERY_S
                     await self.upkeep()
-            except (FabricError, StoreError) as error:
+            except (CoordinationError, StoreError) as error:
                 log.warning("Old host states are deleted later: %s", error)
 
     async def _resume_syncs(self, stop: Stop) -> None:

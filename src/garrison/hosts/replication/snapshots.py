@@ -12,12 +12,12 @@ from typing import Annotated, BinaryIO
 
 from msgspec import Meta, Struct
 
-from garrison.coordination.dispatcher import ask_over, handler
+from garrison.coordination.dispatcher import call_node, handler
 from garrison.coordination.link import ClusterLink
 from garrison.coordination.transfer import MAX_ENGINE_AWAY_S, Chunk, Transfer
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, Refused, StoreError
-from garrison.core.rpc import ChunkQuestion, Count, Name, Via, row
+from garrison.core.errors import CoordinationError, Refused, StoreError
+from garrison.core.rpc import ChunkRequest, Count, Name, Via, rpc
 from garrison.core.tasks import start
 from garrison.hosts.reader import report_damage
 from garrison.hosts.store.upkeep_store import copy_store
@@ -36,15 +36,15 @@ MAX_OFFERED = 4
 MAX_SNAPSHOT_BYTES = 1 << 50
 
 
-class SnapshotPiece(Struct, frozen=True):
+class SnapshotChunk(Struct, frozen=True):
     """Bytes of a snapshot, and its whole size; both are empty while it is being made."""
 
     size: Count = 0
     data: Annotated[bytes, Meta(max_length=PIECE_BYTES)] = b""
 
 
-@row("hosts_snapshot", Via.CALL, 20.0)
-class ReadHostSnapshot(ChunkQuestion[SnapshotPiece], frozen=True):
+@rpc("hosts_snapshot", Via.CALL, 20.0)
+class ReadHostSnapshot(ChunkRequest[SnapshotChunk], frozen=True):
     """Read a piece of the snapshot for `node`. The first request makes it."""
 
     node: Name
@@ -69,7 +69,7 @@ class HostSnapshots:
         self._making = threading.Lock()
 
     async def fetch(self, node: str) -> Path:
-        """Return a file with the store of `node`. Raises `FabricError`, `Refused` or `OSError`."""
+        """Return a file with the store of `node`. Raises `CoordinationError`, `Refused` or `OSError`."""
         path = self._path.with_name("incoming.db")
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
         try:
@@ -86,14 +86,14 @@ class HostSnapshots:
         async def move(offset: int, length: int, timeout_s: float) -> Chunk:
             nonlocal size
             question = ReadHostSnapshot(self._link.node_name, offset, length=length)
-            piece = await ask_over(self._link, node, question, timeout_s + HELD_S)
+            piece = await call_node(self._link, node, question, timeout_s + HELD_S)
             while not (size or piece.size) and self._clock.monotonic() < until:
-                piece = await ask_over(self._link, node, question, timeout_s + HELD_S)
+                piece = await call_node(self._link, node, question, timeout_s + HELD_S)
             if not size:
                 size = piece.size
                 self._require_room(3 * size)  # the file, the write-ahead log, and the store
             if piece.size != size or not size:
-                raise FabricError("the pieces of its snapshot do not fit together")
+                raise CoordinationError("the pieces of its snapshot do not fit together")
             return Chunk(piece.data, size)
 
         transfer = Transfer(
@@ -106,27 +106,27 @@ class HostSnapshots:
             raise OSError(f"{self._link.node_name} needs {size_bytes >> 20} MB of free disk")
 
     @handler
-    async def _read(self, asked: ReadHostSnapshot) -> SnapshotPiece:
+    async def _read(self, request: ReadHostSnapshot) -> SnapshotChunk:
         self.expire()
-        if not asked.offset and asked.node in self._offered and self._offered[asked.node].is_read:
-            self._drop(asked.node)
-        if not asked.offset and asked.node not in self._offered and len(self._offered) < MAX_OFFERED:
+        if not request.offset and request.node in self._offered and self._offered[request.node].is_read:
+            self._drop(request.node)
+        if not request.offset and request.node not in self._offered and len(self._offered) < MAX_OFFERED:
             making = start(asyncio.to_thread(self._make), name="hosts.snapshot")
-            self._offered[asked.node] = _OfferedSnapshot(making)
-        if (offered := self._offered.get(asked.node)) is None:
+            self._offered[request.node] = _OfferedSnapshot(making)
+        if (offered := self._offered.get(request.node)) is None:
             raise Refused("it has no snapshot for this node now")
         offered.used_at = self._clock.monotonic()
         if not (await asyncio.wait([offered.file], timeout=HELD_S))[0]:
-            return SnapshotPiece()
+            return SnapshotChunk()
         try:
             file = offered.file.result().fileno()
-            piece = SnapshotPiece(
-                os.fstat(file).st_size, os.pread(file, asked.length or PIECE_BYTES, asked.offset)
+            piece = SnapshotChunk(
+                os.fstat(file).st_size, os.pread(file, request.length or PIECE_BYTES, request.offset)
             )
         except (OSError, StoreError) as error:
-            self._drop(asked.node)
+            self._drop(request.node)
             raise Refused(f"it cannot make a snapshot: {error}") from error
-        offered.is_read |= asked.offset + len(piece.data) >= piece.size
+        offered.is_read |= request.offset + len(piece.data) >= piece.size
         return piece
 
     def _make(self) -> BinaryIO:

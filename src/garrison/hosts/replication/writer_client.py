@@ -8,7 +8,7 @@ import msgspec
 
 from garrison.core.errors import StoreError
 from garrison.core.request_process import RequestProcess
-from garrison.hosts.replication.writer_commands import WriterOrder, WriterReply
+from garrison.hosts.replication.writer_commands import WriterCommand, WriterReply
 
 MAX_ORDER_S = 1800.0
 """Time for one command, such as installing a large copy. The writer process is replaced afterwards."""
@@ -21,7 +21,7 @@ class WriterProcess(RequestProcess):
         super().__init__("garrison.hosts.replication.writer_process", str(path))
         self._path = path
 
-    async def ask(self, order: WriterOrder) -> WriterReply:
+    async def ask(self, order: WriterCommand) -> WriterReply:
         """Return the reply. After a `StoreError`, the order was carried out completely or not at all."""
         try:
             answer = await self.exchange(msgspec.msgpack.encode(order), MAX_ORDER_S)

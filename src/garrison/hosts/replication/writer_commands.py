@@ -36,4 +36,4 @@ class WriterReply(Struct):
     fault: str = ""
 
 
-WriterOrder = ApplyEntries | OpenStore | CheckStore
+WriterCommand = ApplyEntries | OpenStore | CheckStore

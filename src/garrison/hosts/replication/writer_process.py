@@ -20,7 +20,7 @@ from garrison.hosts.replication.writer_commands import (
     ApplyEntries,
     CheckStore,
     OpenStore,
-    WriterOrder,
+    WriterCommand,
     WriterReply,
 )
 from garrison.hosts.schema import moment_of
@@ -54,7 +54,7 @@ class _WrittenFile:
     def answer(self, request: bytes) -> bytes:
         """Return the reply to an order. A damaged file is moved aside, so that the next process starts anew."""
         try:
-            reply = self._carry_out(msgspec.msgpack.decode(request, type=WriterOrder))
+            reply = self._carry_out(msgspec.msgpack.decode(request, type=WriterCommand))
         except (sqlite3.Error, StoreError, PeerError, OSError) as error:
             self.close()
             reply = self._give_up(str(error)) if is_damage(error) else WriterReply(fault=str(error))
@@ -64,7 +64,7 @@ class _WrittenFile:
         self.close()
         return WriterReply(fault=f"{damage}; it was moved to {move_aside(self._path).name}")
 
-    def _carry_out(self, order: WriterOrder) -> WriterReply:
+    def _carry_out(self, order: WriterCommand) -> WriterReply:
         if isinstance(order, CheckStore) and (damage := find_damage(self._path)):
             return self._give_up(f"it is damaged: {damage}")
         db = self._db = self._db or open_store(self._path)

@@ -2,7 +2,7 @@
 
 FindAgent  Bind  AdmitAgent        questions: the session waits for `known`, `bound` or `greeted`
 ChallengeAgent                     the session waits for `challenge`, then for the agent's answer
-MoreWaiting                        messages are left: the driver calls `go_on` later
+MoreWaiting                        messages are left: the driver calls `process_backlog` later
 SendMessage  SendClear  Close      the connection
 All others                         the content of a message
 """
@@ -142,7 +142,7 @@ class DatagramsRefused:
 
 @dataclass(frozen=True, slots=True)
 class MoreWaiting:
-    """Complete messages are left. Stop reading, let other peers have their turn, then call `go_on`."""
+    """Complete messages are left. Stop reading, let other peers have their turn, then call `process_backlog`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,8 +4,8 @@
     known(agent), bound(ok), greeted(ok)      its answers to FindAgent, Bind and AdmitAgent
     lookup_failed(reason)                     another answer to FindAgent: the cluster could not be asked
     challenge(counter)                        its answer to ChallengeAgent
-    turned_away(why)                          another answer to Bind: this node does not serve the agent now
-    go_on()                                   its answer to MoreWaiting
+    refuse_binding(why)                          another answer to Bind: this node does not serve the agent now
+    process_backlog()                                   its answer to MoreWaiting
 
 A session knows its agent once a message was decrypted with that agent's key. Until the driver has answered, later
 messages wait here, within a bound. One call processes a bounded number of messages, so that one peer cannot fill the
@@ -121,7 +121,7 @@ class ChannelSession:
         return self._waiting is not _Waiting.NOTHING
 
     @property
-    def is_questioned(self) -> bool:
+    def awaits_challenge_reply(self) -> bool:
         """True until the agent has answered the question that proves its presence. It must be read meanwhile."""
         return self._waiting is _Waiting.PROVEN
 
@@ -161,7 +161,7 @@ class ChannelSession:
             self._foreign = hint(data) if self._key is None else ""
             return error.frames
 
-    def go_on(self, now: float, at: float) -> list[Effect]:
+    def process_backlog(self, now: float, at: float) -> list[Effect]:
         """Processes the next step of the backlog."""
         return [] if self.closed or self.is_waiting else self._process(now, at)
 
@@ -169,7 +169,7 @@ class ChannelSession:
         """Takes frames or datagrams. With `later` nothing is processed now, and the only effect is `MoreWaiting`."""
         if self.closed or not (envelopes or (self._is_doomed and not self.has_backlog)):
             return []
-        if self.is_questioned:
+        if self.awaits_challenge_reply:
             return self._find_answer(envelopes)
         if self.is_waiting:
             return self._keep(envelopes)
@@ -291,7 +291,7 @@ class ChannelSession:
         self.is_greeted = True
         return [greeting, *self._process(now, at)]
 
-    def turned_away(self, why: str) -> list[Effect]:
+    def refuse_binding(self, why: str) -> list[Effect]:
         """The other answer to `Bind`: tells the agent the reason, so that it connects to another node."""
         assert self._waiting is _Waiting.BOUND and self.agent is not None
         self._waiting, self._held = _Waiting.NOTHING, None

@@ -13,7 +13,7 @@ import httpx
 from garrison.config.sections.reading import whole
 from garrison.core import version
 from garrison.outputs.connection_client import failure_text
-from garrison.outputs.destination import DestinationAway
+from garrison.outputs.destination import DestinationUnavailable
 
 MAX_ANSWER_BYTES = 4 << 20
 """The rest of an answer is not read."""
@@ -56,7 +56,7 @@ class HttpSender:
     async def request(
         self, method: str, url: str, body: bytes = b"", headers: Mapping[str, str] | None = None
     ) -> DestinationAnswer:
-        """Return the answer, whatever its status. Raises `DestinationAway`; the caller limits the time."""
+        """Return the answer, whatever its status. Raises `DestinationUnavailable`; the caller limits the time."""
         request = httpx.Request(method, url, content=body, headers={**self._headers, **(headers or {})})
         received = bytearray()
         try:
@@ -69,7 +69,7 @@ class HttpSender:
             finally:
                 await response.aclose()
         except httpx.TransportError as error:
-            raise DestinationAway(failure_text(error)) from None
+            raise DestinationUnavailable(failure_text(error)) from None
         wait_s = whole(response.headers.get("Retry-After", "")) or 0
         return DestinationAnswer(response.status_code, bytes(received), min(wait_s, MAX_RETRY_AFTER_S))
 

@@ -14,7 +14,7 @@ from subprocess import DEVNULL, PIPE, STDOUT
 from typing import IO
 
 from garrison.core.process import exit_text
-from garrison.outputs.destination import DestinationAway
+from garrison.outputs.destination import DestinationUnavailable
 
 MAX_OUTPUT_BYTES = 16 << 20
 """A program that prints more is killed."""
@@ -61,13 +61,13 @@ async def run_program(
 ) -> ProgramResult:
     """Return the result after the program has ended and closed its output. Cancellation kills it and its children.
 
-    Raises `DestinationAway` if the program cannot be started.
+    Raises `DestinationUnavailable` if the program cannot be started.
     """
     try:
         if path.stat().st_mode & stat.S_IWOTH:
-            raise DestinationAway(f"every user may change {path}: run chmod o-w on it")
+            raise DestinationUnavailable(f"every user may change {path}: run chmod o-w on it")
         if not os.access(path, os.X_OK):
-            raise DestinationAway(f"{path} is not executable: run chmod +x on it")
+            raise DestinationUnavailable(f"{path} is not executable: run chmod +x on it")
         transport, output = await asyncio.get_running_loop().subprocess_exec(
             _ProgramOutput,
             path,
@@ -79,7 +79,7 @@ async def run_program(
             start_new_session=True,
         )
     except OSError as error:
-        raise DestinationAway(f"cannot start {path}: {error.strerror}") from error
+        raise DestinationUnavailable(f"cannot start {path}: {error.strerror}") from error
     status = None
     try:
         await output.is_over.wait()

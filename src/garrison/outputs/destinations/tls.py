@@ -7,11 +7,11 @@ import ssl
 from pathlib import Path
 
 from garrison.config.outputs.model import TlsConfig
-from garrison.outputs.destination import DestinationAway
+from garrison.outputs.destination import DestinationUnavailable
 
 
 async def load_client_tls(config: TlsConfig | None, home: Path) -> ssl.SSLContext:
-    """Return a context that verifies the server's certificate and name. Raises `DestinationAway` with the faulty file."""
+    """Return a context that verifies the server's certificate and name. Raises `DestinationUnavailable` with the faulty file."""
     return await asyncio.to_thread(client_tls, config or TlsConfig(), home)
 
 
@@ -28,5 +28,5 @@ def client_tls(config: TlsConfig, home: Path) -> ssl.SSLContext:
             # Without a password, OpenSSL would ask for one at the terminal.
             context.load_cert_chain(home / config.certificate, home / (config.key or config.certificate), "")
     except OSError as error:
-        raise DestinationAway(f"cannot load {name}: {error.strerror}") from error
+        raise DestinationUnavailable(f"cannot load {name}: {error.strerror}") from error
     return context

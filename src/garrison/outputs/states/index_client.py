@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from garrison.outputs.destination import DestinationAway
+from garrison.outputs.destination import DestinationUnavailable
 from garrison.outputs.destinations.indexer import bulk
 from garrison.outputs.states.indexes import StateDocument, StateIndex
 
@@ -43,7 +43,7 @@ def with_ids(agent: str, documents: Iterable[StateDocument]) -> dict[str, bytes]
 
 
 class StateIndexClient:
-    """One index. All methods raise `DestinationAway`."""
+    """One index. All methods raise `DestinationUnavailable`."""
 
     def __init__(self, call: IndexerCall, index: StateIndex, cluster: str) -> None:
         self._call = call
@@ -60,7 +60,7 @@ class StateIndexClient:
         match list(found.values()):
             case [{"settings": {"index": {"uuid": str(uuid)}}}]:
                 return uuid[:64]
-        raise DestinationAway(f"{self._path[1:]} is no single index")
+        raise DestinationUnavailable(f"{self._path[1:]} is no single index")
 
     async def replace(self, agent: str, wanted: dict[str, bytes]) -> list[str]:
         """Return the reason for each document that the index refuses. Call it once for an agent after each `open`."""
@@ -96,13 +96,13 @@ class StateIndexClient:
             if len(hits) < PAGE_DOCUMENTS:
                 await self._call("DELETE", path, msgspec.json.encode(body), 404)
                 return found
-        raise DestinationAway(f"{self._path[1:]} did not list all documents of agent {agent}")
+        raise DestinationUnavailable(f"{self._path[1:]} did not list all documents of agent {agent}")
 
     async def _ask(self, method: str, path: str, body: object, kind: type[_Answer]) -> _Answer:
         answer = await self._call(method, path, msgspec.json.encode(body) if body else b"", 0)
         try:
             return msgspec.json.decode(answer or b"", type=kind)
         except (ValueError, RecursionError):
-            raise DestinationAway(
+            raise DestinationUnavailable(
                 "the answer has an unknown form; check that the host is an indexer"
             ) from None

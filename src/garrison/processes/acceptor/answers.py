@@ -23,10 +23,10 @@ from garrison.processes.messages import (
     MayTake,
     Message,
     PingHub,
-    Question,
     ReadBundle,
     ReadLastCounters,
     Release,
+    Request,
     ServedElsewhere,
     Value,
 )
@@ -59,9 +59,9 @@ class AcceptorAnswers:
         self._sent_agents: set[str] = set()
         """Ids of agents whose records were sent to acceptors."""
 
-    async def answer(self, acceptor: AcceptorHandle, question: Question) -> Value:
+    async def answer(self, acceptor: AcceptorHandle, request: Request) -> Value:
         """The answer to a question of `acceptor`."""
-        match question:
+        match request:
             case LookUpAgent(identity=identity, address=address):
                 return await self._find(acceptor, identity, address)
             case Claim(identity=identity):

@@ -26,8 +26,8 @@ from garrison.processes import messages
 from garrison.processes.acceptor.answers import AcceptorAnswers
 from garrison.processes.acceptor.claims import AcceptorClaims
 from garrison.processes.acceptor.handle import NO_FIGURES, AcceptorEvents, AcceptorHandle
-from garrison.processes.control_link import ProcessAway
-from garrison.processes.messages import AcceptorFigures, BeginAcceptor, Message, Question, Value
+from garrison.processes.control_link import ProcessUnavailable
+from garrison.processes.messages import AcceptorFigures, BeginAcceptor, Message, Request, Value
 from garrison.processes.supervisor import Child, ChildRole, run_together
 from garrison.registry.model import Agent
 
@@ -98,7 +98,7 @@ class AcceptorPool:
                 acceptors=len(self._acceptors),
             )
 
-        async def answer(question: Question) -> Value:
+        async def answer(question: Request) -> Value:
             return await self._answers.answer(acceptor, question)
 
         return Child(
@@ -260,7 +260,7 @@ class AcceptorPool:
         if holder is not None:
             self._acceptors[holder].child.send(messages.ServedElsewhere(identity, node))
 
-    async def let_go(self, identity: str) -> bool:
+    async def release_agent(self, identity: str) -> bool:
         holder = self._claims.holder(identity)
         return holder is None or await self._acceptors[holder].ask(messages.Release(identity), True) is True
 
@@ -278,7 +278,7 @@ class AcceptorPool:
             return CANNOT_SEND
         try:
             answer = await link.ask(messages.RequestFromAgent(identity, target, payload))
-        except ProcessAway:
+        except ProcessUnavailable:
             return CANNOT_SEND
         return answer if isinstance(answer, bytes) else CANNOT_SEND
 

@@ -9,9 +9,9 @@ from functools import partial
 from garrison.core.log import ProgramAdapter
 from garrison.core.tasks import TaskSet
 from garrison.ingest.ports import AgentServerDependencies
-from garrison.processes.control_link import ProcessAway
+from garrison.processes.control_link import ProcessUnavailable
 from garrison.processes.event_link import EventReceiver
-from garrison.processes.messages import AcceptorFigures, EventsWritten, Question, Value
+from garrison.processes.messages import AcceptorFigures, EventsWritten, Request, Value
 from garrison.processes.supervisor import Child
 
 ANSWER_WITHIN_S = 1.5
@@ -69,14 +69,14 @@ class AcceptorHandle:
         """Number of events that came from the current process."""
         return self.stream.received if self.stream is not None else 0
 
-    async def ask(self, question: Question, default: Value) -> Value:
+    async def ask(self, request: Request, default: Value) -> Value:
         """The acceptor's answer; `default` when it is away or too slow."""
         if self.child.link is None:
             return default
         try:
             async with asyncio.timeout(ANSWER_WITHIN_S):
-                return await self.child.link.ask(question)
-        except (ProcessAway, TimeoutError) as error:
+                return await self.child.link.ask(request)
+        except (ProcessUnavailable, TimeoutError) as error:
             log.debug("The %s did not answer: %s", self.name, error)
             return default
 
@@ -85,7 +85,7 @@ class AcceptorEvents:
     """The event streams of all acceptors, and the events that were lost with their processes.
 
     `take` gets a batch and returns its number of events. `taken` returns the number of events that the acceptor with this
-    number ever received, also after it was killed. For `recover` see `NodeJournals`.
+    number ever received, also after it was killed. For `recover` see `NodeWals`.
     """
 
     def __init__(

@@ -15,7 +15,7 @@ from garrison.ingest.server import AgentServer
 from garrison.pipeline.event_batch import event_of
 from garrison.processes.acceptor.held_agents import HeldAgents
 from garrison.processes.acceptor.reports import PendingReports
-from garrison.processes.control_link import ControlLink, ProcessAway
+from garrison.processes.control_link import ControlLink, ProcessUnavailable
 from garrison.processes.event_link import EventSender
 from garrison.processes.messages import (
     AgentKeepalive,
@@ -78,7 +78,7 @@ class HubBundle(NamedTuple):
     reader: Callable[[tuple[str, ...], str], Awaitable[bytes]]
 
     async def read(self) -> bytes:
-        """The content; `ProcessAway` when the bundle has changed."""
+        """The content; `ProcessUnavailable` when the bundle has changed."""
         return await self.reader(self.groups, self.md5)
 
 
@@ -108,7 +108,7 @@ class BundleReader:
         while True:
             part = await self._link.ask(ReadBundle(groups, md5, size))
             if not isinstance(part, bytes):
-                raise ProcessAway("the bundle has changed")
+                raise ProcessUnavailable("the bundle has changed")
             if not part:
                 break
             parts.append(part)
@@ -240,7 +240,7 @@ class HubPorts:
     async def claim(self, identity: str) -> str | None:
         try:
             answer = await self._link.ask(Claim(identity))
-        except ProcessAway:
+        except ProcessUnavailable:
             return HUB_AWAY
         if not isinstance(answer, Claimed):
             return HUB_AWAY

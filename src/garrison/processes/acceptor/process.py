@@ -20,7 +20,7 @@ from garrison.core.tasks import TaskSet, pause
 from garrison.ingest.ports import AgentServerDependencies
 from garrison.ingest.sender_budgets import node_budget
 from garrison.ingest.server import AgentServer
-from garrison.ingest.wal import EventJournal
+from garrison.ingest.wal import WriteAheadLog
 from garrison.pipeline.event_counts_store import FIRST_ACCEPTOR, EventCounts
 from garrison.pipeline.progress import WrittenEvents
 from garrison.processes import messages
@@ -35,9 +35,9 @@ from garrison.processes.messages import (
     ChildReady,
     LastCounters,
     Message,
-    Question,
     ReadLastCounters,
     Release,
+    Request,
     RequestFromAgent,
     SendControl,
     Value,
@@ -68,7 +68,7 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
         begin = await self._begin
         home = Home(Path(begin.home))
         begin_logs(home)
-        journal = EventJournal(
+        journal = WriteAheadLog(
             home, begin.options.garrison_event_journal, f"acceptor{begin.number}", self._clock
         )
         deps = AgentServerDependencies(
@@ -189,13 +189,13 @@ class AcceptorProcess(HubChild[BeginAcceptor]):
             case _:
                 raise PeerError("an order that acceptors do not know")
 
-    async def _answer(self, question: Question) -> Value:
+    async def _answer(self, request: Request) -> Value:
         server = self._server
         if server is None:
             raise PeerError("a question before the beginning")
-        match question:
+        match request:
             case Release(identity=identity):
-                return await server.let_go(identity)
+                return await server.release_agent(identity)
             case SendControl(identity=identity, message=message):
                 return await server.order(identity, message)
             case RequestFromAgent(identity=identity, target=target, payload=payload):

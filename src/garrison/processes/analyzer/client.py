@@ -25,7 +25,7 @@ from garrison.processes.messages import (
     AnalyzerFigures,
     BeginAnalyzer,
     Message,
-    Question,
+    Request,
     Value,
 )
 from garrison.processes.supervisor import Child, ChildRole, run_together
@@ -120,7 +120,7 @@ class AnalyzerClient:
             case _:
                 raise PeerError("a message that analyzers do not send")
 
-    async def _answer(self, question: Question) -> Value:
+    async def _answer(self, request: Request) -> Value:
         raise PeerError("analyzers ask nothing")
 
     async def _open(self) -> None:

@@ -34,9 +34,9 @@ from garrison.processes.messages import (
     BeginAnalyzer,
     ChildReady,
     Message,
-    Question,
     Reload,
     Reloaded,
+    Request,
     ResponseOrdered,
     Value,
 )
@@ -210,8 +210,8 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
             case _:
                 raise PeerError("an order that analyzers do not know")
 
-    async def _answer(self, question: Question) -> Value:
-        match question:
+    async def _answer(self, request: Request) -> Value:
+        match request:
             case Reload(config=config):
                 await self._is_ready.wait()
                 self._orders.use(config)

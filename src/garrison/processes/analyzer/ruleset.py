@@ -10,7 +10,7 @@ from dataclasses import replace
 from garrison.config.model import ManagerConfig
 from garrison.core.clock import Clock
 from garrison.core.tasks import Stop
-from garrison.processes.control_link import ControlLink, ProcessAway
+from garrison.processes.control_link import ControlLink, ProcessUnavailable
 from garrison.processes.messages import AnalyzerFigures, Reload, Reloaded
 
 log = logging.getLogger(__name__)
@@ -78,7 +78,7 @@ class AnalyzerRuleset:
             return False
         try:
             answer = await link.ask(Reload(config))
-        except ProcessAway as error:
+        except ProcessUnavailable as error:
             log.warning("The ruleset is loaded when the analyzer is back: %s", error)
             self.config = config
             return False

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from garrison.coordination.link import Bucket, ClusterLink
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, WrongRevision
+from garrison.core.errors import CoordinationError, WrongRevision
 from garrison.registry.statuses import model as statuses
 from garrison.registry.statuses.claims import MAX_HONEST_EPOCH, voided
 from garrison.registry.statuses.model import AgentStatus
@@ -52,7 +52,7 @@ class StatusMarks:
                 text = statuses.encode_status(status, table.silence_of(identity))
                 with suppress(WrongRevision):
                     table.revisions[identity] = await bucket.update(identity, text, revision)
-        except FabricError as error:
+        except CoordinationError as error:
             log.debug("last keepalives of lost agents are corrected later: %s", error)
             table.outdated |= outdated
 
@@ -74,7 +74,7 @@ class StatusMarks:
                 for failure in done:
                     if isinstance(failure, BaseException):
                         raise failure
-        except FabricError as error:
+        except CoordinationError as error:
             log.debug("overdue agents are marked later: %s", error)
         return marked
 

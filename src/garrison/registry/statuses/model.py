@@ -120,7 +120,9 @@ def refused(before: AgentStatus | None, identity: str, code: int, at: float) -> 
     return base if base.is_live else replace(base, state="disconnected", disconnected_at=at, status_code=code)
 
 
-def kept_alive(before: AgentStatus, keepalive: Keepalive, *, synced: bool, at: float) -> AgentStatus:
+def status_after_keepalive(
+    before: AgentStatus, keepalive: Keepalive, *, synced: bool, at: float
+) -> AgentStatus:
     """The status after a keepalive: active, with the agent's own data."""
     said: dict[str, Any] = {name: getattr(keepalive, name) for name in _KEEPALIVE_FIELDS}
     return replace(

@@ -145,7 +145,7 @@ class AgentStatusTable:
                 return  # read late: the agent already has another connection
             self._begin(identity, session)
             before = statuses.started(before, identity, self.node_name, session, None, at)
-        self._report(statuses.kept_alive(before, keepalive, synced=synced, at=at))
+        self._report(statuses.status_after_keepalive(before, keepalive, synced=synced, at=at))
 
     def record_seen(self, seen: Iterable[tuple[str, str]]) -> list[str]:
         """Notes agents, each with its session, that repeated their last keepalive.

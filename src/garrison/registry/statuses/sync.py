@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink
 from garrison.core.clock import Clock
-from garrison.core.errors import FabricError, KeyTaken, PeerError, Refused, WrongRevision
+from garrison.core.errors import CoordinationError, KeyTaken, PeerError, Refused, WrongRevision
 from garrison.core.log import printable
 from garrison.core.tasks import Stop, TaskSet, follow, keep_running, pause
 from garrison.registry.statuses import model as statuses
@@ -93,7 +93,7 @@ class StatusSync:
                 for failure in await asyncio.gather(*writing, return_exceptions=True):
                     if failure is not None:
                         raise failure
-        except FabricError as error:
+        except CoordinationError as error:
             log.debug("%d statuses wait for the engine: %s", len(unwritten), error)
 
     async def _write_newest(self, bucket: Bucket, identity: str) -> None:
@@ -217,7 +217,7 @@ class StatusSync:
                     some = list(islice(unpublished, MAX_SEEN_IN_BATCH))
                     await self._link.publish(SEEN_SUBJECT, statuses.encode_heard(self._heard(some)))
                     unpublished.difference_update(some)
-            except FabricError as error:
+            except CoordinationError as error:
                 log.debug("keepalive times not published: %s", error)
                 table.unpublished |= unpublished
 
@@ -251,7 +251,7 @@ class StatusSync:
             try:
                 async for _, data in self._link.subscribe(SEEN_SUBJECT, stop):
                     self._take_seen(data)
-            except FabricError:
+            except CoordinationError:
                 await pause(self._clock, 1.0, stop)
 
     def _take_seen(self, data: bytes) -> None:

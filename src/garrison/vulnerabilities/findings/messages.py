@@ -45,7 +45,7 @@ class FindingContext(Struct, frozen=True):
 
 
 class ReportRequest(Struct, frozen=True, tag=True):
-    """Answer the `FindingQuestion` with this name."""
+    """Answer the `FindingQuery` with this name."""
 
     context: FindingContext
     name: str

@@ -64,7 +64,7 @@ class _FeedResults:
         return self._now if as_of is None else self._past
 
 
-class FindingEngine:
+class FindingScanner:
     """Answers the requests of the node with this home folder. All calls block."""
 
     def __init__(self, root: Path) -> None:
@@ -158,4 +158,4 @@ class FindingEngine:
 
 if __name__ == "__main__":
     collect_rarely()
-    serve_requests(FindingEngine(Path(sys.argv[1])).reply)
+    serve_requests(FindingScanner(Path(sys.argv[1])).reply)

@@ -21,7 +21,7 @@ from garrison.vulnerabilities.verdicts.subject import (
 from garrison.vulnerabilities.verdicts.weighing import (
     ComparedVersion,
     PackageVerdict,
-    cannot_be_judged,
+    no_data_verdict,
     weigh,
 )
 from garrison.wire.package_versions import UnorderedVersion, version_key
@@ -58,13 +58,13 @@ class PackageCase:
         """The version to compare, or the verdict that holds for all CVEs."""
         package, version = self._package, self.subject.version
         if mark := foreign_mark(self.subject, package.vendor):
-            return cannot_be_judged(
+            return no_data_verdict(
                 f"{package.name} {package.version}", f"{mark!r} shows that another vendor built it"
             )
         if self.depends_on_kernel and (reason := idle_kernel_reason(self._platform, package)):
             return PackageVerdict("not affected", reason)
         if self.is_left_out:
-            return cannot_be_judged(package.name, "the sources have too many records about it")
+            return no_data_verdict(package.name, "the sources have too many records about it")
         is_whole = (
             WINDOWS_VERSION.fullmatch(version)
             if self._format == "win"
@@ -73,9 +73,9 @@ class PackageCase:
         try:
             key = version_key(self._format, version)
         except UnorderedVersion as error:
-            return cannot_be_judged(package.name, str(error))
+            return no_data_verdict(package.name, str(error))
         if not is_whole:
-            return cannot_be_judged(package.name, f"version {version} lacks the number of its update")
+            return no_data_verdict(package.name, f"version {version} lacks the number of its update")
         name = self.source if self._format in ("deb", "apk") else package.name
         is_backport = self.subject.release != self._platform.release
         return ComparedVersion(f"The backport of {name}" if is_backport else name, version, key, self._format)
@@ -109,7 +109,7 @@ class PackageCase:
     def verdict(self, cve: str) -> PackageVerdict:
         """Return the verdict about one CVE."""
         if not self._feed.covers(self.subject.release):
-            return cannot_be_judged(self._package.name, f"the feed has no records of {self.subject.release}")
+            return no_data_verdict(self._package.name, f"the feed has no records of {self.subject.release}")
         if isinstance(self._installed, PackageVerdict):
             return self._installed
         if not (statements := self.statements(cve)):

@@ -33,7 +33,7 @@ class ComparedVersion(NamedTuple):
         return f"{self.name} {self.version}"
 
 
-def cannot_be_judged(package: object, why: str, statement: AdvisoryStatement | None = None) -> PackageVerdict:
+def no_data_verdict(package: object, why: str, statement: AdvisoryStatement | None = None) -> PackageVerdict:
     """Return the verdict `no data`."""
     return PackageVerdict("no data", f"{package} cannot be judged: {why}.", statement)
 
@@ -48,7 +48,7 @@ def weigh(statements: Sequence[AdvisoryStatement], installed: ComparedVersion) -
         verdict = _against_fixes([each for each in fixes if not each.is_upper_bound] or fixes, installed)
         if verdict.verdict == "affected" and (fix := verdict.statement) and fix.is_upper_bound:
             if "open" not in states or "esm" in installed.version:
-                return cannot_be_judged(
+                return no_data_verdict(
                     installed, f"record {fix.record} names the newest build, not the fix", fix
                 )
     elif (said := states.get("open")) and not _is_untriaged(said, statements):
@@ -60,13 +60,11 @@ def weigh(statements: Sequence[AdvisoryStatement], installed: ComparedVersion) -
             said,
         )
     elif said := states.get("unknown"):
-        return cannot_be_judged(installed, f"record {said.record} gives no verdict{_noted(said)}", said)
+        return no_data_verdict(installed, f"record {said.record} gives no verdict{_noted(said)}", said)
     else:
-        return cannot_be_judged(
-            installed, "the records speak only of other module streams or update channels"
-        )
+        return no_data_verdict(installed, "the records speak only of other module streams or update channels")
     if verdict.verdict == "affected" and verdict.statement and (denial := states.get("not affected")):
-        return cannot_be_judged(
+        return no_data_verdict(
             installed, f"records {verdict.statement.record} and {denial.record} contradict each other", denial
         )
     return verdict

@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from garrison.outputs.alert import OutgoingAlert
-from garrison.outputs.destination import BatchReceipt, DestinationAway
+from garrison.outputs.destination import BatchReceipt, DestinationUnavailable
 
 BULK_PATH = (
     "/_bulk?filter_path=error.type,error.reason,items.*.status,items.*.error.type,items.*.error.reason"
@@ -131,11 +131,11 @@ def with_data_as_text(alert: OutgoingAlert) -> OutgoingAlert:
 def receipt_of(answer: bytes, count: int) -> BatchReceipt:
     """Return the receipt up to the first document that needs another try.
 
-    Raises `DestinationAway` if that is the first.
+    Raises `DestinationUnavailable` if that is the first.
     """
     items, refused = _decode(answer).items, {}
     if len(items) != count:
-        raise DestinationAway(
+        raise DestinationUnavailable(
             f"the answer confirms {len(items)} of {count} documents; check that the host is an indexer"
         )
     for index, item in enumerate(items):
@@ -148,7 +148,7 @@ def receipt_of(answer: bytes, count: int) -> BatchReceipt:
         elif index:
             return BatchReceipt(index, refused)
         else:
-            raise DestinationAway(f"status {status}, {error or 'no reason'}")
+            raise DestinationUnavailable(f"status {status}, {error or 'no reason'}")
     return BatchReceipt(count, refused)
 
 

@@ -12,7 +12,7 @@ from garrison.outputs.destination import (
     BatchReceipt,
     BatchRefused,
     Destination,
-    DestinationAway,
+    DestinationUnavailable,
     OutputContext,
 )
 from garrison.outputs.destinations.http_client import (
@@ -43,9 +43,9 @@ class IndexerDestination(Destination):
             # The default configuration of 4.x names Filebeat's certificates: report that before the first alert.
             try:
                 client_tls(config.tls, context.home.root)
-            except DestinationAway as error:
+            except DestinationUnavailable as error:
                 remedy = "correct <ssl> in <indexer>, or set its <enabled> to no"
-                raise DestinationAway(f"{error}; {remedy}") from None
+                raise DestinationUnavailable(f"{error}; {remedy}") from None
 
     async def start(self) -> None:
         config = self._config
@@ -100,18 +100,18 @@ class IndexerDestination(Destination):
         return bulk.receipt_of(answer.body, len(batch))
 
     async def call(self, method: str, path: str, body: bytes, harmless: int) -> bytes | None:
-        """Return the body of the answer; None for the status `harmless`. Other failures raise `DestinationAway`."""
+        """Return the body of the answer; None for the status `harmless`. Other failures raise `DestinationUnavailable`."""
         assert self._http is not None
         answer = await self._http.request(method, self._host + path, body)
         if answer.status not in (200, harmless):
             raise self._failure(answer)
         return answer.body if answer.status == 200 else None
 
-    def _failure(self, answer: DestinationAnswer) -> DestinationAway:
+    def _failure(self, answer: DestinationAnswer) -> DestinationUnavailable:
         if answer.status == 401 and not (self._config.username or self._config.api_key):
             remedy = "set <username> and <password>, because the keystore of 4.x is not read"
-            return DestinationAway(f"{self._host}: {answer.reason}; {remedy}")
-        return DestinationAway(
+            return DestinationUnavailable(f"{self._host}: {answer.reason}; {remedy}")
+        return DestinationUnavailable(
             f"{self._host}: {answer.reason}{bulk.explanation_of(answer.body)}", answer.retry_after_s
         )
 

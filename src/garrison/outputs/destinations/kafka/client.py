@@ -14,7 +14,7 @@ from garrison.config.outputs.kinds import BrokerConfig
 from garrison.core.connect import open_socket
 from garrison.core.tasks import start
 from garrison.outputs.alert import OutgoingAlert
-from garrison.outputs.destination import BatchReceipt, Destination, DestinationAway, OutputContext
+from garrison.outputs.destination import BatchReceipt, Destination, DestinationUnavailable, OutputContext
 from garrison.outputs.destinations.tls import load_client_tls
 
 _TOO_LARGE = "the alert is larger than the producer or the topic allows"
@@ -94,11 +94,11 @@ class KafkaDestination(Destination):
         try:
             await self._producer.start()
         except KafkaConnectionError:  # aiokafka raises the same error for all three causes
-            raise DestinationAway(
+            raise DestinationUnavailable(
                 "no broker accepts the connection; check address, certificates and login"
             ) from None
         except KafkaError as error:
-            raise DestinationAway(str(error)) from None
+            raise DestinationUnavailable(str(error)) from None
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
         assert self._producer is not None
@@ -119,7 +119,7 @@ class KafkaDestination(Destination):
                 except MessageSizeTooLargeError:
                     refused[index] = _TOO_LARGE
         except KafkaError as error:
-            raise DestinationAway(str(error)) from None
+            raise DestinationUnavailable(str(error)) from None
         finally:
             for future in pending.values():
                 future.cancel()  # else asyncio logs the same error for each alert

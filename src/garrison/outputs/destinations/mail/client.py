@@ -18,7 +18,7 @@ from garrison.outputs.destination import (
     BatchReceipt,
     BatchRefused,
     Destination,
-    DestinationAway,
+    DestinationUnavailable,
     OutputContext,
 )
 from garrison.outputs.destinations.mail.texts import MailText, alerts_mail, encode_mail
@@ -63,7 +63,7 @@ class MailDestination(Destination):
 
 
 async def send_mail(text: MailText, smtp: SmtpConfig, recipient: str, context: OutputContext) -> None:
-    """Hand one mail over. Raises `BatchRefused` if the server refuses its content, else `DestinationAway`."""
+    """Hand one mail over. Raises `BatchRefused` if the server refuses its content, else `DestinationUnavailable`."""
     mail = await asyncio.to_thread(encode_mail, text, smtp, recipient, context.clock.now())
     if smtp.server.startswith("/"):
         await _sendmail(mail, Path(smtp.server), context.home.root)
@@ -71,14 +71,18 @@ async def send_mail(text: MailText, smtp: SmtpConfig, recipient: str, context: O
     try:
         await _submit(mail, smtp, recipient, context)
     except aiosmtplib.SMTPRecipientsRefused as error:
-        raise DestinationAway(f"SMTP {error.recipients[0].code} {error.recipients[0].message}") from None
+        raise DestinationUnavailable(
+            f"SMTP {error.recipients[0].code} {error.recipients[0].message}"
+        ) from None
     except aiosmtplib.SMTPResponseException as error:
         is_final = error.code == _TOO_LARGE or (
             isinstance(error, aiosmtplib.SMTPDataError) and error.code >= 500
         )
-        raise (BatchRefused if is_final else DestinationAway)(f"SMTP {error.code} {error.message}") from None
+        raise (BatchRefused if is_final else DestinationUnavailable)(
+            f"SMTP {error.code} {error.message}"
+        ) from None
     except (aiosmtplib.SMTPException, OSError) as error:
-        raise DestinationAway(failure_text(error)) from None
+        raise DestinationUnavailable(failure_text(error)) from None
 
 
 async def _submit(mail: bytes, smtp: SmtpConfig, recipient: str, context: OutputContext) -> None:
@@ -105,4 +109,4 @@ async def _sendmail(mail: bytes, program: Path, home: Path) -> None:
         file.seek(0)
         result = await run_program(program, ["-t", "-i"], home, file)
     if result.status:
-        raise DestinationAway(result.reason)
+        raise DestinationUnavailable(result.reason)

@@ -23,7 +23,7 @@ from garrison.outputs.destination import (
     BatchReceipt,
     BatchRefused,
     Destination,
-    DestinationAway,
+    DestinationUnavailable,
     OutputContext,
 )
 from garrison.outputs.destinations.mail.client import send_mail
@@ -75,4 +75,4 @@ class ReportDestination(Destination):
         try:
             await send_mail(text, self._config.smtp, self._config.target, self._context)
         except BatchRefused as error:  # a smaller batch would give the same report
-            raise DestinationAway(str(error), retry_after_s=self._context.config.timeout_s) from None
+            raise DestinationUnavailable(str(error), retry_after_s=self._context.config.timeout_s) from None

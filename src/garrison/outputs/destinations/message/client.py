@@ -16,7 +16,7 @@ from garrison.config.outputs.kinds import MessageOutputConfig
 from garrison.core.log import printable
 from garrison.core.process import exit_text
 from garrison.outputs.alert import OutgoingAlert
-from garrison.outputs.destination import BatchReceipt, Destination, DestinationAway, OutputContext
+from garrison.outputs.destination import BatchReceipt, Destination, DestinationUnavailable, OutputContext
 from garrison.outputs.destinations.message import apprise_process
 
 MAX_LOG_CHARS = 400
@@ -62,10 +62,10 @@ class MessageDestination(Destination):
         if child.returncode is None:
             child.stdin.write(msgspec.json.encode([self._config.url, *message_of(batch[0])]) + b"\n")
         if not (answer := await child.stdout.readline()):
-            raise DestinationAway(f"the process of Apprise: {exit_text(await child.wait())}")
+            raise DestinationUnavailable(f"the process of Apprise: {exit_text(await child.wait())}")
         self._sent_at = self._clock.monotonic()
         if reason := msgspec.json.decode(answer, type=str):
-            raise DestinationAway(reason)
+            raise DestinationUnavailable(reason)
         return BatchReceipt(1)
 
     async def close(self) -> None:

@@ -14,7 +14,7 @@ from garrison.config.outputs.kinds import BrokerConfig
 from garrison.coordination.transport import AllAddressesTransport
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.connection_client import failure_text
-from garrison.outputs.destination import BatchReceipt, Destination, DestinationAway, OutputContext
+from garrison.outputs.destination import BatchReceipt, Destination, DestinationUnavailable, OutputContext
 from garrison.outputs.destinations.tls import load_client_tls
 
 _HEADER_BYTES = len(b"NATS/1.0\r\nNats-Msg-Id: \r\n\r\n")
@@ -62,7 +62,7 @@ class NatsDestination(Destination):
                 error_cb=self._note,
             )
         except errors.Error as error:
-            raise DestinationAway(failure_text(self._last_error or error)) from None
+            raise DestinationUnavailable(failure_text(self._last_error or error)) from None
 
     async def _note(self, error: Exception) -> None:
         self._last_error = error
@@ -71,9 +71,11 @@ class NatsDestination(Destination):
         results = await asyncio.gather(*map(self._publish, batch), return_exceptions=True)
         for result in results:
             if isinstance(result, NoStreamResponseError):
-                raise DestinationAway(f"no stream takes the subject {self._config.topic}")
+                raise DestinationUnavailable(f"no stream takes the subject {self._config.topic}")
             if isinstance(result, BaseException):
-                raise DestinationAway(failure_text(self._last_error or self._client.last_error or result))
+                raise DestinationUnavailable(
+                    failure_text(self._last_error or self._client.last_error or result)
+                )
         return BatchReceipt(
             len(batch), {index: str(reason) for index, reason in enumerate(results) if reason}
         )

@@ -19,7 +19,7 @@ from garrison.outputs.destination import (
     BatchReceipt,
     BatchRefused,
     Destination,
-    DestinationAway,
+    DestinationUnavailable,
     OutputContext,
 )
 from garrison.outputs.destinations.program_client import run_program
@@ -59,7 +59,7 @@ class ScriptDestination(Destination):
             arguments = self._write_files(batch[0], Path(folder))
             result = await run_program(self._home / self._config.target, arguments, self._home)
         if result.status in _TRY_AGAIN:
-            raise DestinationAway(result.reason)
+            raise DestinationUnavailable(result.reason)
         if result.status:
             raise BatchRefused(result.reason)
         return BatchReceipt(1)

@@ -18,7 +18,7 @@ from contextlib import suppress
 from garrison.config.outputs.stock import SyslogOutputConfig
 from garrison.core.connect import connect_first, open_stream, resolve
 from garrison.outputs.alert import OutgoingAlert
-from garrison.outputs.destination import BatchReceipt, Destination, DestinationAway, OutputContext
+from garrison.outputs.destination import BatchReceipt, Destination, DestinationUnavailable, OutputContext
 from garrison.outputs.destinations.syslog.formats import syslog_message
 from garrison.outputs.destinations.tls import load_client_tls
 
@@ -64,7 +64,7 @@ class SyslogDatagrams(Destination):
                 refused[index] = "the alert does not fit into a datagram; use <protocol>tcp</protocol>"
         await asyncio.sleep(CHECK_S)
         if number := self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
-            raise DestinationAway(os.strerror(number))
+            raise DestinationUnavailable(os.strerror(number))
         return BatchReceipt(len(batch), refused)
 
     async def close(self) -> None:
@@ -116,6 +116,6 @@ async def _expect_silence(reader: asyncio.StreamReader, seconds: float) -> None:
     with suppress(TimeoutError):
         async with asyncio.timeout(seconds):
             data = await reader.read(1)
-        raise DestinationAway(
+        raise DestinationUnavailable(
             "the server answers, so it is no syslog server" if data else "the server closed the connection"
         )

@@ -17,7 +17,7 @@ from garrison.outputs.destination import (
     BatchReceipt,
     BatchRefused,
     Destination,
-    DestinationAway,
+    DestinationUnavailable,
     OutputContext,
 )
 from garrison.outputs.destinations.http_client import HttpSender, basic_login
@@ -60,7 +60,7 @@ class WebhookDestination(Destination):
         if answer.status in _REFUSALS:
             raise BatchRefused(answer.reason)
         if answer.status // 100 != 2:
-            raise DestinationAway(answer.reason, answer.retry_after_s)
+            raise DestinationUnavailable(answer.reason, answer.retry_after_s)
         return BatchReceipt(len(batch))
 
     async def close(self) -> None:
