@@ -22,7 +22,7 @@ from typing import Any
 
 from benchmarks.history_data import ADDRESS, RARE_NUMBER, RARE_WORD, day_of_events
 from benchmarks.history_probe import DAY_S, DAYS
-from garrison.alerts.attack_reader import shown_mitre
+from garrison.alerts.attack import shown_mitre
 from garrison.alerts.event_spool import SpoolLines
 from garrison.alerts.line import AlertLines
 from garrison.alerts.record import Context

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.alerts.attack import Technique, parse_table
-from garrison.alerts.attack_reader import attack_table
+from garrison.alerts.attack import Technique, attack_table, parse_table
 from garrison.analysis.event import MitreMark
 
 TEXT = """\

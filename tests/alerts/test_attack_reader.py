@@ -6,7 +6,7 @@ import logging
 
 import pytest
 
-from garrison.alerts.attack_reader import TABLE, attack_table, shown_mitre
+from garrison.alerts.attack import TABLE, attack_table, shown_mitre
 from garrison.analysis.event import MitreMark
 
 

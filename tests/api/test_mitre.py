@@ -5,9 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from garrison.alerts.attack_reader import attack_table
-from garrison.api.mitre.catalog import CATALOG, attack_catalog
-from garrison.api.mitre.views import FIELDS
+from garrison.alerts.attack import attack_table
+from garrison.api.mitre.views import CATALOG, FIELDS, attack_catalog
 from tests.api.test_nodes import on_node
 from tests.support.api.node import ApiNode
 

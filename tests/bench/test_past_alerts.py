@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from pathlib import Path
 
-from garrison.bench.past_alerts import file_name, past_alerts
+from garrison.bench.run import file_name, past_alerts
 from tests.history.written import times_of
 
 NOW = datetime(2026, 11, 25, 12, 0, tzinfo=UTC)

@@ -9,8 +9,7 @@ from pathlib import Path
 import pytest
 
 from garrison.core.errors import StoreError
-from garrison.filesync.links import LinkTarget, mount_kinds, why_refused
-from garrison.filesync.local_store import LocalStore
+from garrison.filesync.local_store import LinkTarget, LocalStore, mount_kinds, why_refused
 
 GROUP = "etc/shared/web"
 

@@ -21,8 +21,8 @@ from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import PeerError, StoreError
 from garrison.core.tasks import Stop, start
 from garrison.hosts.reader import StoreUnderRepair, read_hosts, report_damage
-from garrison.hosts.replication import intake, replica_sync, service
-from garrison.hosts.replication.positions import better_nodes
+from garrison.hosts.replication import replica_sync, sender_client, service
+from garrison.hosts.replication.replica_sync import better_nodes
 from garrison.hosts.replication.replies_client import DUMP_AFTER_S, PROBLEM_S, STALLED_S, HostReplies
 from garrison.hosts.replication.service import HostDependencies, HostStates
 from garrison.hosts.schema import moment_of, store_path
@@ -151,7 +151,7 @@ def test_only_a_store_that_missed_entries_copies(
 
 
 def test_a_flood_fills_only_its_part_of_the_queue() -> None:
-    queue, row = intake.HostIntake(), bytes(60_000)
+    queue, row = sender_client.HostIntake(), bytes(60_000)
     with pytest.raises(PeerError, match="more than 65536 bytes"):
         queue.add((1, "5", bytes(1 << 20)), 0, 0)
     with pytest.raises(PeerError, match="192 MB in this hour"):

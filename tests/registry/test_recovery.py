@@ -9,8 +9,7 @@ from pathlib import Path
 from garrison.coordination.table_id import TableCopy
 from garrison.core.errors import ClusterUnavailable
 from garrison.registry.model import Agent
-from garrison.registry.recovery import plan_recovery
-from garrison.registry.recovery_store import write_back
+from garrison.registry.recovery_store import plan_recovery, write_back
 from tests.registry.test_lost_engine import enrolled, renew
 from tests.registry.test_store import Node, order, running
 from tests.support.memory_fabric import Hub

@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from garrison.alerts.attack_reader import attack_table
+from garrison.alerts.attack import attack_table
 from garrison.ruleset import FOLDER
 from tests.ruleset.running import judge_all, program
 

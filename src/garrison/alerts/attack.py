@@ -1,18 +1,30 @@
-"""The names of ATT&CK tactics and techniques for the ids in rules. Pure.
-
-    TA0006<tab>Credential Access
-    T1110<tab>Brute Force<tab>TA0006        the ids of its tactics, separated by spaces
-    T1089<tab>Disabling Security Tools<tab>TA0005<tab>T1562.001        revoked, with its successor
-
-`{"id": ["T1110"], "tactic": ["Credential Access"], "technique": ["Brute Force"]}` is the object in an alert.
-Source: spec/analysis-3-outputs.md 2; spec/analysis.md 14.
-"""
+"""The ATT&CK object of an alert: reads the package's table, and warns about unknown ids in rules."""
 
 from __future__ import annotations
 
+import logging
 from dataclasses import dataclass
+from functools import cache, lru_cache
+from pathlib import Path
 
 from garrison.analysis.event import MitreMark
+
+log = logging.getLogger(__name__)
+
+
+TABLE = Path(__file__).parent / "attack.tsv"
+MAX_MARKS = 4096
+"""Cached objects; the public ruleset has some hundred marks."""
+
+
+# The names of ATT&CK tactics and techniques for the ids in rules.
+#
+#     TA0006<tab>Credential Access
+#     T1110<tab>Brute Force<tab>TA0006        the ids of its tactics, separated by spaces
+#     T1089<tab>Disabling Security Tools<tab>TA0005<tab>T1562.001        revoked, with its successor
+#
+# `{"id": ["T1110"], "tactic": ["Credential Access"], "technique": ["Brute Force"]}` is the object in an alert.
+# Source: spec/analysis-3-outputs.md 2; spec/analysis.md 14.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -97,3 +109,21 @@ def parse_table(text: str) -> AttackTable:
             case _:
                 raise ValueError(f"neither a tactic nor a technique: {line}")
     return AttackTable(tactics=tactics, techniques=techniques)
+
+
+@cache
+def attack_table() -> AttackTable:
+    """Return the table; it is read once."""
+    return parse_table(TABLE.read_text("utf-8"))
+
+
+@lru_cache(MAX_MARKS)
+def shown_mitre(mark: MitreMark) -> dict[str, list[str]] | None:
+    """Return the object `mitre` of an alert, for `Context`.
+
+    Callers must not change it. Logs unknown ids once per mark.
+    """
+    table = attack_table()
+    for name in table.unknown(mark):
+        log.warning("ATT&CK: a rule has the unknown id %s", ascii(name))
+    return table.shown(mark)

@@ -19,7 +19,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
@@ -41,7 +41,6 @@ from garrison.filesync.local_store import LocalStore
 from garrison.filesync.manifest import DeleteFile, PublishFile, SharedItem, Step, WithdrawFile, WriteFile
 from garrison.filesync.manifest_sync import ManifestSync
 from garrison.filesync.planner import SharedPlanner
-from garrison.filesync.problem_texts import problem_texts
 from garrison.filesync.step_store import StepStore, WriteFaults
 
 ROUND_S = 2.0
@@ -57,6 +56,50 @@ ARRIVES_WITHIN_S = 4.0
 
 FINISH_WITHIN_S = 2.0
 """Time for the last edits of a master that stops."""
+
+
+# Texts for the node's status about shared files that are not written, not shared or not sent.
+#
+# Each text has the form "problem: remedy". `cluster.status.health` splits it at the first colon.
+
+MAX_NAMED = 3
+"""Paths in one text."""
+
+
+def problem_texts(
+    unwritten: Mapping[str, str], left_out: Mapping[str, str], unsent: Mapping[str, str]
+) -> list[str]:
+    """One text for each reason. All three arguments map a path to a reason.
+
+    `unwritten` are files that this node cannot write. `left_out` are files on its disk that cannot be shared.
+    `unsent` are shared between nodes but cannot be sent to agents.
+    """
+    texts = []
+    for found, what, remedy in (
+        (unwritten, "shared files are not up to date on this node", "make their folder writable"),
+        (left_out, "files in the shared folders are not shared", "fix them or move them away"),
+        (unsent, "group files are not sent to agents", "fix them or move them away"),
+    ):
+        for reason, paths in _by_reason(found).items():
+            texts.append(f"{what} ({_named(paths)}; {_clause(reason)}): {remedy}")
+    return texts
+
+
+def _by_reason(found: Mapping[str, str]) -> dict[str, list[str]]:
+    reasons: dict[str, list[str]] = {}
+    for path, reason in sorted(found.items()):
+        reasons.setdefault(reason, []).append(path)
+    return reasons
+
+
+def _named(paths: Sequence[str]) -> str:
+    named = ", ".join(printable(path, 80).replace(":", "_") for path in paths[:MAX_NAMED])
+    more = len(paths) - MAX_NAMED
+    return f"{named} and {more} more" if more > 0 else named
+
+
+def _clause(reason: str) -> str:
+    return printable(reason, 120).replace(":", ",")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from garrison.alerts.attack_reader import shown_mitre
+from garrison.alerts.attack import shown_mitre
 from garrison.alerts.labels import Labels, labels_of_keepalive, shown_labels
 from garrison.alerts.record import Context
 from garrison.config.model import ManagerConfig

@@ -8,9 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from garrison.agent.assessment.assessor import PolicyAssessor
+from garrison.agent.assessment.assessor import PolicyAssessor, UndecidedRule, has_line, parse_rule
 from garrison.agent.assessment.policy import InvalidPolicyFile, decode_policy
-from garrison.agent.assessment.rules import UndecidedRule, has_line, parse_rule
 from garrison.agent.assessment.scanner import SHIPPED_POLICIES
 from tests.agent.states.lab import body, scanning, write
 from tests.agent.states.test_table import recorded

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from garrison.agent.integrity import audit_follower, scanner, watched_paths
-from garrison.agent.integrity.audit import ChangeAuthors
+from garrison.agent.integrity.audit_follower import ChangeAuthors
 from garrison.agent.integrity.changes import file_row, normal_diff
 from garrison.config.sections.scans import DirectoryConfig, SyscheckConfig
 from garrison.wire import control

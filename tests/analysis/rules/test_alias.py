@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from garrison.analysis.event import Arrival
-from garrison.analysis.rules.alias import bare_address
+from garrison.analysis.rules.options import bare_address
 from tests.analysis.lab import Lab, child, told
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from garrison.cluster.status.members import member_views
+from garrison.cluster.status.commands import member_views
 from garrison.coordination.identity.node_info import NodeInfo
 
 A, B, C, NEW = (NodeInfo(name=name, address=f"{name}.example.org", is_member=True) for name in "abcd")

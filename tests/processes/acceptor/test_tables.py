@@ -11,7 +11,7 @@ from garrison.core.garbage import ConnectionWaves
 from garrison.processes.acceptor.bundle_sums import BundleSums
 from garrison.processes.acceptor.claims import AcceptorClaims
 from garrison.processes.acceptor.held_agents import HeldAgents
-from garrison.processes.acceptor.reports import PendingReports
+from garrison.processes.acceptor.hub_client import PendingReports
 from garrison.processes.messages import (
     MAX_UNCHANGED,
     AgentKeepalive,

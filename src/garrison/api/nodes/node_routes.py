@@ -9,7 +9,6 @@ from garrison.api.http.routes import OCTETS, RESULT, XML, Body, Handler, Route, 
 from garrison.api.nodes import log_lines, node_list_views
 from garrison.api.nodes import node_views as views
 from garrison.api.nodes.node_views import local_node_view, named_node_view
-from garrison.api.nodes.sections import SECTIONS
 from garrison.api.nodes.statistics import DAEMONS
 from garrison.api.rpc import (
     DescribeManager,
@@ -27,6 +26,16 @@ from garrison.api.rpc import (
     ValidateConfiguration,
 )
 from garrison.core.rpc import Request
+
+# Sections of `ossec.conf` that the API accepts. Source: spec/api.md 2.4.
+
+SECTIONS = tuple(
+    "active-response agentless alerts auth client client_buffer cluster command email_alerts global integration "
+    "labels localfile logging remote reports rootcheck ruleset sca socket syscheck syslog_output "
+    "vulnerability-detection indexer aws-s3 azure-logs cis-cat docker-listener open-scap osquery syscollector "
+    "rule_test".split()
+)
+
 
 NODES = Parameter(name="nodes_list", form=formats.NAMES, is_list=True, default=(), about="only these nodes")
 SECTION = Parameter(name="section", choices=SECTIONS)

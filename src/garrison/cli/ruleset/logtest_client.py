@@ -12,7 +12,7 @@ import time
 from pathlib import Path
 from typing import Any, Protocol
 
-from garrison.alerts.attack_reader import shown_mitre
+from garrison.alerts.attack import shown_mitre
 from garrison.alerts.json_text import encode_json
 from garrison.alerts.record import Context
 from garrison.analysis.program import Program

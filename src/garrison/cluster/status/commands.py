@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -24,7 +24,6 @@ from garrison.cluster.rpc.status import (
 from garrison.cluster.status import health
 from garrison.cluster.status.health import ClusterView, MemberView, NodeView
 from garrison.cluster.status.lost_agents import losses_of, stranded_by
-from garrison.cluster.status.members import member_views
 from garrison.cluster.status.report import NodeReport, shortened
 from garrison.coordination.client import EngineLink
 from garrison.coordination.dispatcher import handler
@@ -36,6 +35,34 @@ from garrison.registry.statuses.model import AgentStatus
 
 PROBES = 3
 """Questions about a node's clock."""
+
+
+# Matches the entries of `<nodes>` with the nodes that run as engine members.
+
+
+def member_views(
+    entries: Sequence[str], live: Sequence[NodeInfo], absent: Sequence[NodeInfo], lags: Mapping[str, int]
+) -> tuple[MemberView, ...]:
+    """Return one view for each entry. `lags` has each node that the engine counts; -1 for one that is away.
+
+    A member announces the entry of its own list, and this node may spell it differently: a name instead of an address,
+    or the address of a router. So a member under an unlisted address takes the place of an entry that no member has.
+    """
+    members = [node for node in (*live, *absent) if node.is_member]
+    listed = {node.address: node for node in reversed(members)}
+    others = iter(
+        node for node in members if node.address not in entries and (len(entries) == 1 or node.name in lags)
+    )
+    views = []
+    for entry in entries:
+        node = listed.get(entry) or next(others, None)
+        if node is None:
+            views.append(MemberView(address=entry, is_up=False))
+            continue
+        lag = lags.get(node.name)
+        is_up = node in live and (lag or 0) >= 0
+        views.append(MemberView(address=node.address, node=node.name, is_up=is_up, lag=lag))
+    return tuple(views)
 
 
 class StatusCommands:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
+
+import msgspec
 
 from garrison.coordination.dispatcher import call_node, gather_answers, handler
 from garrison.coordination.link import ClusterLink
@@ -14,16 +16,22 @@ from garrison.coordination.nats.log_store import EngineLog, LogSpan
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, Refused, StoreError
 from garrison.core.log import printable
+from garrison.core.request_process import RequestProcess
 from garrison.core.rpc import Request, Via, rpc
 from garrison.core.tasks import Stop, Wakeup, first_of, pause, run_all
-from garrison.hosts.replication.positions import better_nodes, continues, next_sequence
 from garrison.hosts.replication.snapshots import HostSnapshots
-from garrison.hosts.replication.writer_client import WriterProcess
-from garrison.hosts.replication.writer_commands import ApplyEntries, CheckStore, OpenStore, WriterCommand
+from garrison.hosts.replication.writer_commands import (
+    ApplyEntries,
+    CheckStore,
+    OpenStore,
+    WriterCommand,
+    WriterReply,
+)
 from garrison.hosts.schema import REPAIRING, RESTORED, SUSPECT
 from garrison.hosts.store.batch import BatchOutcome, LogPosition
 
 log = logging.getLogger(__name__)
+
 
 APPENDED = "hosts.appended"
 """The subject on which a node announces a new entry."""
@@ -34,6 +42,59 @@ COMPARE_EVERY_S = 300.0
 """Time between two comparisons of this store with those of other nodes."""
 MAX_ENTRIES = 16
 """Entries of one transaction."""
+
+
+# Decides where a store continues in the log, and whether it needs the copy of another node.
+#
+# Each store counts the batches that it has ever applied. With the entries that the log still has for it, all healthy
+# stores reach the same count. A store that cannot reach another's count has missed something, and copies that store. This
+# one rule covers a new node, a long absence, a damaged file, a restored backup, and an engine that lost its data.
+
+
+def continues(position: LogPosition, span: LogSpan) -> bool:
+    """Return True when the log has all entries after the position."""
+    return position.log == span.id and position.sequence >= span.first - 1
+
+
+def next_sequence(position: LogPosition, span: LogSpan) -> int:
+    """Return the next entry that a store can apply."""
+    return position.sequence + 1 if continues(position, span) else span.first
+
+
+def better_nodes(own: LogPosition, others: Mapping[str, LogPosition], span: LogSpan) -> list[str]:
+    """Return the nodes whose stores will be more complete than this one, the best first."""
+
+    def reach(position: LogPosition) -> int:
+        return position.batches - next_sequence(position, span)
+
+    better = [name for name, position in others.items() if reach(position) > reach(own)]
+    return sorted(better, key=lambda name: (-reach(others[name]), -others[name].moment))
+
+
+# The node's side of the writer process, which starts with the first order.
+
+MAX_ORDER_S = 1800.0
+"""Time for one command, such as installing a large copy. The writer process is replaced afterwards."""
+
+
+class WriterProcess(RequestProcess):
+    """The process that writes the store at `path`. It takes one order at a time."""
+
+    def __init__(self, path: Path) -> None:
+        super().__init__("garrison.hosts.replication.writer_process", str(path))
+        self._path = path
+
+    async def ask(self, order: WriterCommand) -> WriterReply:
+        """Return the reply. After a `StoreError`, the order was carried out completely or not at all."""
+        try:
+            answer = await self.exchange(msgspec.msgpack.encode(order), MAX_ORDER_S)
+        except ChildProcessError as error:
+            raise StoreError(str(self._path), f"its writer process {error}") from error
+        reply = msgspec.msgpack.decode(answer, type=WriterReply)
+        if reply.fault:
+            await self.end()
+            raise StoreError(str(self._path), reply.fault)
+        return reply
 
 
 @rpc("hosts_position", Via.CALL)

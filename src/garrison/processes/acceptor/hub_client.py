@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import NamedTuple
 
 from garrison.core.clock import Clock
@@ -14,10 +14,10 @@ from garrison.ingest.ports import AgentEvent
 from garrison.ingest.server import AgentServer
 from garrison.pipeline.event_batch import event_of
 from garrison.processes.acceptor.held_agents import HeldAgents
-from garrison.processes.acceptor.reports import PendingReports
 from garrison.processes.control_link import ControlLink, ProcessUnavailable
 from garrison.processes.event_link import EventSender
 from garrison.processes.messages import (
+    MAX_UNCHANGED,
     AgentKeepalive,
     AgentLeft,
     AgentLost,
@@ -35,6 +35,7 @@ from garrison.processes.messages import (
     PingHub,
     ReadBundle,
     Report,
+    UnchangedAgents,
 )
 from garrison.registry.model import Agent
 from garrison.wire.counters import Counters
@@ -51,6 +52,48 @@ MAX_HUB_SILENCE_S = 7
 """An acceptor whose hub does not answer for this time hands its agents over, and the log says so."""
 
 HUB_SILENT = "the node's main process does not answer"
+
+
+# Status reports that an acceptor has not sent to the hub yet.
+#
+# Only the latest report of each kind is kept for an agent, so that there are at most six for each agent while the hub
+# is slow.
+
+
+class PendingReports:
+    """The unsent reports, oldest first."""
+
+    def __init__(self) -> None:
+        self._waiting: dict[tuple[type[Report], str], Report] = {}
+        self._seen: dict[str, str] = {}
+
+    def __len__(self) -> int:
+        return len(self._waiting) + len(self._seen)
+
+    def add(self, report: Report) -> None:
+        """Adds a report, and replaces an older one of the same kind."""
+        key = type(report), report.identity
+        self._waiting.pop(key, None)
+        self._waiting[key] = report
+
+    def add_seen(self, seen: Iterable[tuple[str, str]]) -> None:
+        """Adds agents, each with its session, that repeated their last keepalive."""
+        self._seen.update(seen)
+
+    def take_seen(self) -> list[UnchangedAgents]:
+        """Removes and returns the repeated keepalives. They are sent after the reports of `take`."""
+        rows = list(self._seen.items())
+        self._seen.clear()
+        return [
+            UnchangedAgents(tuple(rows[first : first + MAX_UNCHANGED]))
+            for first in range(0, len(rows), MAX_UNCHANGED)
+        ]
+
+    def take(self) -> list[Report]:
+        """Removes and returns the reports, oldest first."""
+        taken = list(self._waiting.values())
+        self._waiting.clear()
+        return taken
 
 
 async def watch_hub(link: ControlLink, server: AgentServer, clock: Clock, stop: Stop) -> None:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import sys
 import time
+from collections.abc import Callable, Sequence
 from datetime import datetime
+from functools import cache
 from pathlib import Path
 
 import msgspec
@@ -15,14 +17,14 @@ from garrison.core.garbage import collect_rarely
 from garrison.core.request_process import serve_requests
 from garrison.core.rpc import TABLE, encode
 from garrison.hosts.reader import HostReader, read_hosts
-from garrison.hosts.schema import moment_of, store_path, time_of
+from garrison.hosts.schema import SECOND, moment_of, store_path, time_of
 from garrison.vulnerabilities import rpc
 from garrison.vulnerabilities.feeds.file_store import FeedFile
 from garrison.vulnerabilities.feeds.model import FeedError
 from garrison.vulnerabilities.findings.changes import FindingComparison
 from garrison.vulnerabilities.findings.fleet import DecisionBook, FleetIndex
 from garrison.vulnerabilities.findings.host import HostDossier
-from garrison.vulnerabilities.findings.judged import FleetJudge, HostScan
+from garrison.vulnerabilities.findings.judged import FleetJudge, HostScan, JudgedHost
 from garrison.vulnerabilities.findings.messages import (
     AlertPosition,
     EventRequest,
@@ -33,9 +35,9 @@ from garrison.vulnerabilities.findings.messages import (
     FindingRequest,
     ReportRequest,
 )
-from garrison.vulnerabilities.findings.trend import DAY, TrendCounter
-from garrison.vulnerabilities.findings.views import FleetViews
+from garrison.vulnerabilities.findings.views import FleetViews, packed, unpacked
 from garrison.vulnerabilities.folder_store import VulnerabilityFolder
+from garrison.vulnerabilities.reports import FindingTrend, TrendDay
 
 TREND_WITHIN_S = 3.0
 """Time that one request spends on the trend. The next request continues it."""
@@ -48,6 +50,55 @@ _VIEWS = {
     TABLE[rpc.ShowExposure].name: FleetViews.summary,
     TABLE[rpc.ListFindingRevisions].name: FleetViews.revisions,
 }
+
+
+# The numbers of findings by day, from the history of the hosts.
+
+DAY = 86400 * SECOND
+_DAYS_WITH_CHANGES = " UNION ".join(
+    f"SELECT {column} / {DAY} FROM {table}_{part} WHERE agent = ?1 AND {column} >= ?2"
+    for table in ("osinfo", "packages")
+    for part, column in (("now", "since"), ("past", "since"), ("past", "until"))
+)
+
+
+class TrendCounter:
+    """Counts by one feed. `days` are days since 1970, and the last one is today. Past days are counted once."""
+
+    def __init__(self, days: range) -> None:
+        self.days = days
+        self._past: dict[int, list[int]] = {}
+
+    def count(
+        self, scan: HostScan, index: FleetIndex, agents: Sequence[int] | None, has_time: Callable[[], bool]
+    ) -> FindingTrend:
+        """Return the trend of the present hosts. The past of further hosts is read only while `has_time`."""
+        of_package = cache(lambda package: packed(package.counts))
+
+        def of_host(host: JudgedHost | None) -> int:
+            return sum(map(of_package, host.packages)) if host else 0
+
+        chosen, series = index.chosen(agents), [[0] * len(self.days)]
+        for agent in chosen:
+            today = of_host(index.hosts[agent])
+            if agent not in self._past and has_time():
+                changed = {
+                    day for (day,) in scan.hosts.db.execute(_DAYS_WITH_CHANGES, (agent, self.days[0] * DAY))
+                }
+                backward = [today]
+                for day in self.days[:0:-1]:
+                    backward.append(
+                        of_host(scan.host(agent, day * DAY - 1)) if day in changed else backward[-1]
+                    )
+                self._past[agent] = backward[:0:-1]
+            if agent in self._past:
+                series.append([*self._past[agent], today])
+        days = [
+            TrendDay(day=time_of(day * DAY).date(), **unpacked(sum(counts)))
+            for day, *counts in zip(self.days, *series, strict=True)
+            if (day + 1) * DAY > scan.hosts.kept_since
+        ]
+        return FindingTrend(days, len(chosen) + 1 - len(series))
 
 
 class _FeedResults:
