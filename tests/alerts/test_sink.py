@@ -257,10 +257,10 @@ def test_full_disk(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
 def test_room_waits_for_the_disk(tmp_path: Path) -> None:
     async def story(stage: Stage) -> None:
         stage.disk.free_bytes = 0
-        await stage.sink.room()
+        await stage.sink.wait_for_room()
         while stage.sink.pending_bytes < 4000:
             stage.write()
-        waiting = start(stage.sink.room(), name="room")
+        waiting = start(stage.sink.wait_for_room(), name="room")
         await stage.clock.advance(5)
         assert not waiting.done() and not stage.sink.has_room()
         stage.disk.free_bytes = 1 << 30
@@ -383,7 +383,7 @@ def test_at_its_end_the_sink_accepts_all_received_events(tmp_path: Path) -> None
             stage.write()
         stage.sink.accept_remaining()
         assert stage.sink.has_room()
-        await stage.sink.room()
+        await stage.sink.wait_for_room()
 
     play(tmp_path, story, SinkPlan(bound_bytes=4000))
 
@@ -440,7 +440,7 @@ def test_everything_in_real_threads(tmp_path: Path) -> None:
         for count in range(2000):
             sink.write([(verdict(event(full_log=b"%d" % count)), b"")])
             if count % 50 == 0:
-                await sink.room()
+                await sink.wait_for_room()
                 await asyncio.sleep(0)
         stop.set()
         await asyncio.wait_for(running, 60)

@@ -286,14 +286,14 @@ def test_a_stream_has_the_alerts_that_are_wished_for(tmp_path: Path) -> None:
     async def work() -> None:
         async with api_node(tmp_path) as node:
             stream = await opened(node, {"level": 7, "text": "HELLO\n"})
-            node.stream.hand(batch(0, 3, 7, 12, log=b"say hello\nevent: gap\n\nx"))
+            node.stream.publish(batch(0, 3, 7, 12, log=b"say hello\nevent: gap\n\nx"))
             text = await upcoming(node, stream, 1) or b""
             assert [(kind, data["node"], data["rule"]["level"]) for kind, data in events(text)] == [
                 ("alert", "node01", 7),
                 ("alert", "node01", 12),
             ]
             assert b"id: node01:1\n" in text and text.count(b"\n\n") == 2
-            node.stream.hand(batch(5, 12, count=4))
+            node.stream.publish(batch(5, 12, count=4))
             assert events(await upcoming(node, stream, 1) or b"") == [("gap", {"missed": 5})]
             assert events(await upcoming(node, stream, 6) or b"") == [("stat", {"seen": 8, "sent": 2})]
 
@@ -305,8 +305,8 @@ def test_a_stream_ends_with_its_token_and_follows_changed_rights(tmp_path: Path)
         async with api_node(tmp_path) as node:
             furnish(node)
             stream = await opened(node, {}, await node.user_with("reader", READS_BLUE))
-            node.stream.hand(batch(0, 3, agent=1))
-            node.stream.hand(batch(1, 3, agent=2))
+            node.stream.publish(batch(0, 3, agent=1))
+            node.stream.publish(batch(1, 3, agent=2))
             text = await upcoming(node, stream, 1) or b""
             assert [data["agent"]["id"] for _, data in events(text)] == ["001"]
             await node.call("DELETE", "/security/users", {"user_ids": "3,4,5,6,7,8,9,100,101"})
@@ -323,7 +323,7 @@ def test_where_an_alert_comes_from_is_not_said_by_the_alert(tmp_path: Path) -> N
             answer = await node.call("GET", ALERTS, {"node": "node02"})
             assert of_items(answer) == [("node02", "5.0")]
             stream = await opened(node, {})
-            node.stream.hand(AlertBatch(0, 1, (forged.replace(b"node01", b"node02"),)))
+            node.stream.publish(AlertBatch(0, 1, (forged.replace(b"node01", b"node02"),)))
             assert events(await upcoming(node, stream, 1) or b"")[0][1]["node"] == "node01"
 
     asyncio.run(work())

@@ -96,8 +96,8 @@ async def test_the_status_names_each_unread_source(tmp_path: Path) -> None:
     assert node.config_reload.unread_sources() == []
     logs = [f"/var/log/service-{number}.log" for number in range(40)]
     sections = "".join(f"<localfile><location>{path}</location></localfile>" for path in logs)
-    node.home.conf.write_text(
-        f"{node.home.conf.read_text()}<ossec_config>{sections}<ms-graph/></ossec_config>"
+    node.context.home.conf.write_text(
+        f"{node.context.home.conf.read_text()}<ossec_config>{sections}<ms-graph/></ossec_config>"
     )
     await node.config_reload.reload()
     problems = node.status.status().problems

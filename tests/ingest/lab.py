@@ -145,7 +145,7 @@ class Node:
         while self.unwritten:
             self.unwritten.pop(0)()
 
-    async def room(self) -> None:
+    async def wait_for_room(self) -> None:
         await self.free.wait()
 
     @property

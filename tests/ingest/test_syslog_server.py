@@ -36,7 +36,7 @@ class Sink:
         self.lines += [(sender, line) for line in lines]
         return len(self.lines) < self.maximum
 
-    async def room(self) -> None:
+    async def wait_for_room(self) -> None:
         await self.has_room.wait()
 
 

@@ -39,9 +39,9 @@ PINNED = json.loads(Path(__file__).with_name("node_protocol.json").read_text())
 @played
 async def test_a_node_answers_every_row_under_a_name_of_its_own(tmp_path: Path) -> None:
     node = idle_node(tmp_path)
-    assert node.gateway is not None
+    assert node.data.gateway is not None
     for via in Via:
-        served = node.gateway.served if via is Via.GATEWAY else node.dispatcher.served(via)
+        served = node.data.gateway.served if via is Via.GATEWAY else node.data.dispatcher.served(via)
         assert set(served.values()) == {kind for kind, each in ROWS.items() if via in each.via}
     handlers = Counter(kind for method, kind in HANDLERS.items() if method.__module__.startswith("garrison."))
     calls = Counter(each.call_name for each in ROWS.values() if Via.CALL in each.via)

@@ -21,8 +21,10 @@ def test_a_node_without_a_master_serves_the_agents_that_it_knew() -> None:
 @played
 async def test_systemd_gets_no_ready_from_a_candidate_without_an_own_entry(tmp_path: Path) -> None:
     node = idle_node(tmp_path)
-    node.is_ready = True
+    node.context.is_ready = True
     assert unit_state(node, 60.0).is_ready
-    node.own_entry.placement = replace(node.placement, own=None, unanswered=("192.0.2.9",))
+    node.duties.own_entry.placement = replace(node.data.placement, own=None, unanswered=("192.0.2.9",))
     state = unit_state(node, 60.0)
-    assert not state.is_ready and f"correct line {node.config.cluster.line_of('nodes')} of" in state.text
+    assert (
+        not state.is_ready and f"correct line {node.context.config.cluster.line_of('nodes')} of" in state.text
+    )

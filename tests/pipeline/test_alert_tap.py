@@ -34,19 +34,19 @@ def test_what_is_written_is_handed_on_while_the_tap_is_open(tmp_path: Path) -> N
             await clock.advance(1)
             return list(handed)
 
-        assert await offer(FAILED) == [] and pipeline.heard_by is None
-        tap.turn(0)
-        tap.turn(1)
+        assert await offer(FAILED) == [] and pipeline._on_alert is None
+        tap.watch_alerts(0)
+        tap.watch_alerts(1)
         (batch,) = await offer(FAILED, QUIET, FAILED)
         await sink.flush()
         written = (tmp_path / "alerts/alerts.json").read_bytes().splitlines()
         assert (batch.first, batch.count) == (0, 2)
         assert list(batch.lines) == written[1:]
-        tap.turn(16)
+        tap.watch_alerts(16)
         assert await offer(FAILED) == []
-        tap.turn(None)
-        assert await offer(FAILED) == [] and pipeline.heard_by is None
-        tap.turn(0)
+        tap.watch_alerts(None)
+        assert await offer(FAILED) == [] and pipeline._on_alert is None
+        tap.watch_alerts(0)
         (batch,) = await offer(FAILED)
         assert (batch.first, batch.count) == (2, 1)
 

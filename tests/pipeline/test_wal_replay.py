@@ -51,10 +51,10 @@ class NodeRun(EventPipeline):
         self.journals = NodeWals(home, WalMode.DISK, self, {WEB.id: WEB}.get, self.recent.fatal.add, clock)
         self.left = self.journals.recover()
 
-    def offer_own(self, events: Sequence[Event]) -> bool:
+    def offer_agentless(self, events: Sequence[Event]) -> bool:
         if any(event[2] == self.fatal for event in events):
             raise Killed
-        return super().offer_own(events)
+        return super().offer_agentless(events)
 
     def read(self, *messages: bytes) -> None:
         self.journals.agents.append(WEB.id, 1e9, list(map(StockAgent(WEB).seal, messages)), is_sealed=True)
@@ -153,13 +153,13 @@ def test_a_fatal_upload_stops_ending_the_node(tmp_path: Path) -> None:
 
     async def play() -> None:
         with pytest.raises(Killed):
-            NodeRun(tmp_path, line(0)).journals.offer_own(upload)
+            NodeRun(tmp_path, line(0)).journals.offer_agentless(upload)
         for _ in range(2):
             with pytest.raises(Killed):
                 await NodeRun(tmp_path, line(0)).replay()
         last = NodeRun(tmp_path, line(0))
         await last.replay()
-        last.journals.offer_own(upload)
+        last.journals.offer_agentless(upload)
         await last.sink.flush()
         last.journals.end(has_all_events=True)
 

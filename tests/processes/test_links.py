@@ -175,7 +175,7 @@ def test_a_full_outlet_is_felt_at_the_source_and_nothing_is_lost() -> None:
         for _ in range(100):
             await asyncio.sleep(0)
         assert len(room.events) <= event_batch.MAX_EVENTS and not outlet.has_room
-        waiting = start(outlet.room(), name="room")
+        waiting = start(outlet.wait_for_room(), name="room")
         room.free.set()
         await asyncio.wait_for(waiting, 60)
         outlet.close()

@@ -79,7 +79,7 @@ class EventCounter:
         self.received += len(batch)
         return True
 
-    async def room(self) -> None: ...
+    async def wait_for_room(self) -> None: ...
 
 
 class SimNode:

@@ -38,11 +38,11 @@ def printed_by(folder: Path, *words: str) -> str:
 
     async def run() -> str:
         node = idle_node(folder)
-        serving = start(node.control.run(node.stop), name="control")
-        await until(node.home.control_socket.exists)
+        serving = start(node.control.run(node.context.stop), name="control")
+        await until(node.context.home.control_socket.exists)
         with redirect_stdout(io.StringIO()) as output:
-            assert await asyncio.to_thread(main, [*words, "--home", str(node.home.root)]) == 0
-        node.stop.set()
+            assert await asyncio.to_thread(main, [*words, "--home", str(node.context.home.root)]) == 0
+        node.context.stop.set()
         await serving
         return output.getvalue()
 

@@ -2,8 +2,8 @@
 
     AlertSink.write ──▶ one StreamStore per output ──flush within 50 ms──▶ files ──sync each second──▶ disk
 
-`write` formats and counts a record, and never blocks. Its caller awaits `room` between batches. While the disk is full or
-slow, records stay in memory up to a limit; then `room` waits, and `healthy` tells the node to accept no more events.
+`write` formats and counts a record, and never blocks. Its caller awaits `wait_for_room` between batches. While the disk is full or
+slow, records stay in memory up to a limit; then `wait_for_room` waits, and `healthy` tells the node to accept no more events.
 When the disk works again, all records are written in order. At the end of the node, unwritten records are saved in
 `queue/`, and the next start writes them first.
 """
@@ -116,13 +116,13 @@ class OutputBuffers:
 
     # -- the caller's side
 
-    async def room(self) -> None:
+    async def wait_for_room(self) -> None:
         """Wait until another batch may be written; returns at once while the memory limit is not reached."""
         if not self.has_room():
             await self._has_room.wait()
 
     def has_room(self) -> bool:
-        """Return True when `room` would return at once."""
+        """Return True when `wait_for_room` would return at once."""
         if self.pending_bytes >= self._bound_bytes:
             self._has_room.clear()
         return self._has_room.is_set()

@@ -10,13 +10,12 @@ memory, so the verdict is the same as with all children.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final, Generic, TypeVar
 
 from garrison.analysis.event import Event
 from garrison.analysis.patterns.languages import Pattern
 
-if TYPE_CHECKING:
-    from garrison.analysis.program import RuleNode
+Child = TypeVar("Child")
 
 MAX_UNINDEXED: Final = 3
 """Up to this many children are tried without the index."""
@@ -79,12 +78,12 @@ class FieldTable:
         return found + known
 
 
-class ChildIndex:
+class ChildIndex(Generic[Child]):
     """The children of one rule node, for the events of one decoder."""
 
     __slots__ = ("_always", "_by_prefilter_id", "_dynamic", "_nodes", "_other", "_prefilter_ids", "_static")
 
-    def __init__(self, nodes: list[RuleNode]) -> None:
+    def __init__(self, nodes: list[Child]) -> None:
         self._nodes = nodes
         self._always: list[int] = []
         self._by_prefilter_id: dict[int, Places] = {}
@@ -114,7 +113,7 @@ class ChildIndex:
         """Add the conditions on any other value of an event."""
         self._other.append((value_of, table))
 
-    def candidates(self, event: Event, hits: set[int]) -> list[RuleNode]:
+    def candidates(self, event: Event, hits: set[int]) -> list[Child]:
         """Return the children that can match, in the order of trial."""
         nodes = self._nodes
         if len(nodes) <= MAX_UNINDEXED:

@@ -175,7 +175,7 @@ class RuleNode:
 
     rule: Rule
     children: list[RuleNode] = field(default_factory=list)
-    child_indexes: dict[bytes | None, ChildIndex] = field(default_factory=dict)
+    child_indexes: dict[bytes | None, ChildIndex[RuleNode]] = field(default_factory=dict)
 
 
 def rule_paths(roots: Iterable[RuleNode]) -> list[tuple[Rule, ...]]:

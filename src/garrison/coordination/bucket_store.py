@@ -18,7 +18,6 @@ import asyncio
 import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Sequence
 from contextlib import aclosing
-from typing import TYPE_CHECKING
 
 import nats.errors
 import nats.js.errors
@@ -32,6 +31,7 @@ from nats.js.api import (
     StreamConfig,
 )
 
+from garrison.coordination.connection import EngineConnection
 from garrison.coordination.escape import escape, unescape
 from garrison.coordination.link import (
     MAX_KEY_BYTES,
@@ -74,9 +74,6 @@ from garrison.core.errors import (
     WrongRevision,
 )
 from garrison.core.tasks import Stop, first_of, start
-
-if TYPE_CHECKING:
-    from garrison.coordination.connection import EngineConnection
 
 log = logging.getLogger(__name__)
 

@@ -11,6 +11,7 @@ import re
 from collections import deque
 from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any
 
 import nats.errors
@@ -55,6 +56,14 @@ class StreamState:
 
 class EngineLink(EngineConnection):
     """The connection with its operations."""
+
+    @cached_property
+    def _buckets(self) -> dict[str, EngineBucket]:
+        return {}
+
+    @cached_property
+    def _stores(self) -> dict[str, EngineFiles]:
+        return {}
 
     @property
     def refused_calls(self) -> int:

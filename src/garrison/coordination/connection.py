@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 from nats.aio.client import Client
 
@@ -31,10 +30,6 @@ from garrison.core.entropy import Entropy
 from garrison.core.errors import ClusterUnavailable, CoordinationError
 from garrison.core.limits.rate import RateLimit
 from garrison.core.tasks import Backoff, Stop, first_of, pause, start
-
-if TYPE_CHECKING:
-    from garrison.coordination.bucket_store import EngineBucket
-    from garrison.coordination.file_store import EngineFiles
 
 log = logging.getLogger(__name__)
 
@@ -94,8 +89,6 @@ class EngineConnection:
         self._no_write_since: float | None = None
         self._log_limit = RateLimit(burst=2, per_s=1 / 30)
         self._calls = CallServer(node_name, clock, self._log_limit)
-        self._buckets: dict[str, EngineBucket] = {}
-        self._stores: dict[str, EngineFiles] = {}
         self.dropped_messages = 0
         """Messages that were dropped because a subscriber on this node was too slow."""
 

@@ -6,12 +6,12 @@ import asyncio
 import hashlib
 import re
 from base64 import urlsafe_b64encode
-from typing import TYPE_CHECKING
 
 import nats.js.errors
 from nats.js.api import DiscardPolicy, ObjectInfo, ObjectMetaOptions, StorageType, StreamConfig
 from nats.js.object_store import ObjectStore
 
+from garrison.coordination.connection import EngineConnection
 from garrison.coordination.link import MAX_FILE_BYTES
 from garrison.coordination.object_client import CHUNK_BYTES, ObjectReader, ObjectWriter
 from garrison.coordination.session import EngineSession
@@ -19,9 +19,6 @@ from garrison.coordination.stream_writer import store_messages
 from garrison.coordination.transfer import ENGINE, Transfer
 from garrison.core.errors import CoordinationError
 from garrison.core.rpc import encode
-
-if TYPE_CHECKING:
-    from garrison.coordination.connection import EngineConnection
 
 _DIGEST = re.compile(r"[0-9a-f]{64}")
 

@@ -13,21 +13,18 @@ import asyncio
 import logging
 from collections import deque
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 import nats.errors
 import nats.js.errors
 from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
 
+from garrison.coordination.connection import EngineConnection
 from garrison.coordination.session import READY_WAIT_S, EngineSession
 from garrison.coordination.stream_reader import END_WITHIN_S, add_pull_consumer, delivery, end_consumer
 from garrison.coordination.transfer import Chunk
 from garrison.core.errors import ClusterUnavailable, CoordinationError
 from garrison.core.tasks import run_all
-
-if TYPE_CHECKING:
-    from garrison.coordination.connection import EngineConnection
 
 log = logging.getLogger(__name__)
 

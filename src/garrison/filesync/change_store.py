@@ -5,17 +5,17 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from garrison.core.clock import Clock
 from garrison.core.errors import ClusterDataLost, ClusterUnavailable, Refused
 from garrison.core.log import printable
 from garrison.filesync import manifest, merge, precondition
+from garrison.filesync.generated_store import GeneratedFiles
 from garrison.filesync.local_store import LocalStore, item_of
+from garrison.filesync.manifest_sync import ManifestSync
+from garrison.filesync.step_store import StepStore
 from garrison.filesync.versions import FileVersion, decode_version
-
-if TYPE_CHECKING:
-    from garrison.filesync.sync import SharedFiles
 
 PUBLISHED_WITHIN_S = 4.0
 """Time for the engine to take a change."""
@@ -24,10 +24,28 @@ PUBLISH_AGAIN_S = 0.2
 """Pause between two tries."""
 
 
+class SyncedFiles(Protocol):
+    """The parts of `sync.SharedFiles` that a change uses."""
+
+    manifest: ManifestSync
+    steps: StepStore
+    generated: GeneratedFiles
+
+    def is_master(self) -> bool: ...
+
+    def is_connected(self) -> bool: ...
+
+    def group_exists(self, name: str) -> bool: ...
+
+    def alarm(self) -> str: ...
+
+    async def round(self) -> None: ...
+
+
 class SharedFileChanges:
     """Changes only on the master; reads on every node."""
 
-    def __init__(self, shared: SharedFiles, disk: LocalStore, clock: Clock) -> None:
+    def __init__(self, shared: SyncedFiles, disk: LocalStore, clock: Clock) -> None:
         self._shared = shared
         self._disk = disk
         self._clock = clock

@@ -160,7 +160,7 @@ class EventIntake:
         assert self.receipts is not None
         waits = TaskSet("journal room")
         try:
-            room, confirmed = waits.start(journal.room(), name="room"), self.receipts.confirmed
+            room, confirmed = waits.start(journal.wait_for_room(), name="room"), self.receipts.confirmed
             while await first_of(room, self._deps.clock.sleep(MAX_FULL_S)) is not room:
                 if confirmed == self.receipts.confirmed:
                     self._on_overload()
@@ -366,7 +366,7 @@ class EventIntake:
     async def _resume_when_there_is_room(self) -> None:
         waits, dropped_before = TaskSet("room"), self.dropped_events
         try:
-            room = waits.start(self._deps.events.room(), name="room")
+            room = waits.start(self._deps.events.wait_for_room(), name="room")
             if await first_of(room, self._deps.clock.sleep(MAX_FULL_S)) is not room:
                 self._on_overload()
             await room

@@ -161,10 +161,10 @@ class EventSink(Protocol):
     """Takes events in order. It accepts every batch, and tells the channel when to stop reading."""
 
     def offer(self, batch: Sequence[AgentEvent]) -> bool:
-        """Takes the batch. False when it is full: stop reading until `room` returns."""
+        """Takes the batch. False when it is full: stop reading until `wait_for_room` returns."""
         ...
 
-    async def room(self) -> None:
+    async def wait_for_room(self) -> None:
         """Returns when there is room again."""
         ...
 

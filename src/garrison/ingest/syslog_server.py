@@ -61,10 +61,10 @@ class LineSink(Protocol):
     """Takes the lines of senders in order."""
 
     def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
-        """Takes the lines. False when it is full: stop reading until `room` returns."""
+        """Takes the lines. False when it is full: stop reading until `wait_for_room` returns."""
         ...
 
-    async def room(self) -> None:
+    async def wait_for_room(self) -> None:
         """Returns when there is room again."""
         ...
 
@@ -292,7 +292,7 @@ class SyslogServer:
         return self._clock.alarm(seconds)
 
     async def _wait_for_room(self) -> None:
-        await self._sink.room()
+        await self._sink.wait_for_room()
         self._is_full = False
         for peer in self._peers:
             peer.resume()

@@ -158,7 +158,7 @@ class WriteAheadLog:
             not self._retry_at or self._is_writable()
         )
 
-    async def room(self) -> None:
+    async def wait_for_room(self) -> None:
         """Return when the journal works and is at most half full, so that readers do not start and stop all the time."""
         while self.unreleased_bytes > MAX_UNRELEASED_BYTES // 2 or not self.has_room():
             self._has_released.clear()

@@ -7,18 +7,18 @@ from functools import partial
 from garrison.alerts.plan import sink_plan
 from garrison.alerts.record import Context
 from garrison.alerts.sink import AlertSink
+from garrison.analysis.ruleset_reader import load_ruleset
+from garrison.analysis.source import Source
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
-from garrison.coordination.client import EngineLink
-from garrison.core.clock import Clock
-from garrison.core.entropy import Entropy
-from garrison.history.search.alert_stream import AlertStream
+from garrison.config.reader import load_manager
+from garrison.node.context import NodeContext
 from garrison.pipeline.alert_context import alert_context
 from garrison.pipeline.alert_tap import AlertTap
 from garrison.pipeline.event_counts_store import HUB, WRITTEN, EventCounts
 from garrison.pipeline.events import EventPipeline
+from garrison.pipeline.listeners import AnalysisListeners
 from garrison.pipeline.response_orders import RuleOrders
-from garrison.pipeline.response_sender import ResponseSender
 from garrison.pipeline.ruleset_reloader import RulesetReloader
 from garrison.processes.analyzer.client import AnalyzerClient
 from garrison.processes.analyzer.events import AnalyzerEvents
@@ -40,58 +40,58 @@ def context_of(config: ManagerConfig, host_name: str, status_table: AgentStatusT
     return alert_context(config, host_name, address_of, labels_of)
 
 
+def read_ruleset(home: Home) -> Source:
+    """Return the ruleset of the current files, for tests of rules before a reload."""
+    config = load_manager(home).config
+    timeframe_s = config.internal.analysisd_default_timeframe_s
+    return load_ruleset(config.ruleset, config.alerts, home.root, timeframe_s=timeframe_s)
+
+
 class Analysis:
     """The parts from an event to its alert. `process` is the analyzer process, None when this process analyzes."""
 
     def __init__(
         self,
-        config: ManagerConfig,
-        home: Home,
-        host_name: str,
+        context: NodeContext,
         status_table: AgentStatusTable,
         counts: EventCounts,
-        clock: Clock,
-        entropy: Entropy,
+        listeners: AnalysisListeners,
         *,
         has_process: bool,
     ) -> None:
-        self._clock = clock
+        config, home, host_name, clock = context.config, context.home, context.host_name, context.clock
         self._home = home
-        self._responding: ResponseSender | None = None
         self._rule_orders: RuleOrders | None = None
+        self._tap: AlertTap | AnalyzerClient
         self.process: AnalyzerClient | None = None
         self.ruleset_reloader: RulesetReloader | AnalyzerRuleset
         self.outputs: AlertSink | AnalyzerClient
         self.pipeline: EventPipeline | AnalyzerEvents
         if has_process:
-            self.process = AnalyzerClient(home, config, host_name, status_table, clock, entropy, counts)
-            self.ruleset_reloader, self.outputs = self.process.ruleset, self.process
-            self.pipeline = self.process.events
+            process = AnalyzerClient(
+                home, config, host_name, status_table, clock, context.entropy, counts, listeners
+            )
+            self.process = self.outputs = self._tap = process
+            self.ruleset_reloader, self.pipeline = process.ruleset, process.events
             return
         ruleset_reloader = RulesetReloader(home, config, host_name)
-        plan, context = (
-            sink_plan(config),
-            context_of(config, host_name, status_table),
-        )
-        outputs = AlertSink(home.logs, plan, context, clock, unwritten=home.unwritten_alerts)
-        self._rule_orders = RuleOrders(
-            config, outputs.line_of, lambda order: self._connected().take(order), clock
-        )
+        facts = context_of(config, host_name, status_table)
+        outputs = AlertSink(home.logs, sink_plan(config), facts, clock, unwritten=home.unwritten_alerts)
+        self._rule_orders = RuleOrders(config, outputs.line_of, listeners.on_response, clock)
         pipeline = EventPipeline(
-            ruleset_reloader.analyzer, outputs, lambda: clock.now().timestamp(), self._rule_orders
+            ruleset_reloader.analyzer,
+            outputs,
+            lambda: clock.now().timestamp(),
+            self._rule_orders,
+            on_events=listeners.on_events,
+            on_dump_request=listeners.on_dump_request,
+            on_written=partial(counts.note, WRITTEN),
+            on_agentless=partial(counts.note, HUB),
         )
         pipeline.recent.load(home.recent_event_ids)
-        pipeline.count_written = partial(counts.note, WRITTEN)
-        pipeline.count_own = partial(counts.note, HUB)
-        pipeline.ask = lambda request: self._connected().ask(request)
-        ruleset_reloader.swap = pipeline.swap
+        ruleset_reloader.swap = pipeline.replace_analyzer
+        self._tap = AlertTap(pipeline, clock, listeners.on_alerts)
         self.ruleset_reloader, self.outputs, self.pipeline = ruleset_reloader, outputs, pipeline
-
-    def connect(self, responding: ResponseSender) -> None:
-        """Send the active responses that rules order to `responding`."""
-        self._responding = responding
-        if self.process is not None:
-            self.process.give, self.process.ask = responding.take, responding.ask
 
     @property
     def dropped_responses(self) -> int:
@@ -100,9 +100,9 @@ class Analysis:
             return self.process.events.figures.dropped_responses
         return self._rule_orders.dropped if self._rule_orders else 0
 
-    def _connected(self) -> ResponseSender:
-        assert self._responding is not None, "events come after `connect`"
-        return self._responding
+    def watch_alerts(self, min_level: int | None) -> None:
+        """See `AlertTap`."""
+        self._tap.watch_alerts(min_level)
 
     def ban(self, event_id: bytes) -> None:
         """Skip an event that ended this process. `AnalyzerEvents` drops those that end an analyzer process."""
@@ -118,14 +118,3 @@ class Analysis:
         """Order the active responses of `config` from the next event on."""
         if self._rule_orders is not None:
             self._rule_orders.use(config)
-
-    def make_alert_stream(self, link: EngineLink) -> AlertStream:
-        """Return the stream of alerts for live views."""
-        if self.process is not None:
-            stream = AlertStream(link, self._clock, self.process.turn)
-            self.process.hand = stream.hand
-            return stream
-        assert isinstance(self.pipeline, EventPipeline)
-        tap = AlertTap(self.pipeline, self._clock, lambda batch: stream.hand(batch))
-        stream = AlertStream(link, self._clock, tap.turn)
-        return stream

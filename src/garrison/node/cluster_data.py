@@ -1,117 +1,141 @@
-"""Builds the parts of a node that hold the data of the cluster."""
+"""The parts of a node that connect it to the cluster, and hold the cluster's data."""
 
 from __future__ import annotations
 
-from functools import partial
-from typing import TYPE_CHECKING
-
+from garrison.cluster.control.master_proxy import MasterProxy
+from garrison.cluster.drain.store import DrainMarks
+from garrison.cluster.keys.cluster_keys import ClusterKeys
 from garrison.cluster.keys.worker_claims import WorkerClaims
 from garrison.cluster.network.own_entry import announced_address
+from garrison.cluster.network.placement import placement_of
+from garrison.cluster.status.known_nodes_store import KnownNodes
+from garrison.coordination.client import EngineLink
+from garrison.coordination.dispatcher import Dispatcher
 from garrison.coordination.gateway.server import Gateway
 from garrison.coordination.identity.restricted_node_store import RestrictedNodeStore
 from garrison.coordination.lease import Lease
+from garrison.coordination.nats.server import NatsServer
 from garrison.coordination.presence import Presence
 from garrison.filesync.sync import SharedFiles
 from garrison.node.agent_coordinator import AgentCoordinator
-from garrison.node.engine_connection import make_node_info
+from garrison.node.context import NodeContext
+from garrison.node.engine_connection import make_engine, make_link, make_node_info
+from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import GATHER_S, Registry
-
-if TYPE_CHECKING:
-    from garrison.node.assemble import Node
 
 LEADER_STREAMS = ("lease", "nodes", "agents", "manifest", "status")
 """Streams of the engine whose leader is moved to the master, because the master writes to them most."""
 
 
-def make_presence(node: Node) -> Presence:
-    """Return the list of live nodes, with this node's entry."""
-    own = make_node_info(node.config, node.loaded.digest, node.placement, node.instance, node.host_name)
-    presence = Presence(node.link, node.clock, own)
-    if node.placement.follows_route:
-        node.link.on_local_address = lambda address: presence.change(
-            address=announced_address(node.config, node.placement.address, address)
+class ClusterData:
+    """The engine member, the connection, and the tables that every node follows."""
+
+    def __init__(self, context: NodeContext) -> None:
+        self._context = context
+        config, home, clock, entropy = context.config, context.home, context.clock, context.entropy
+        self.placement = placement_of(config, home, entropy)
+        self.cluster_keys = ClusterKeys(home, self.placement, entropy, lambda: self.engine)
+        self.engine: NatsServer | None = make_engine(
+            config, home, self.placement, self.cluster_keys.credentials, clock, entropy
         )
-    return presence
+        self.link = link = self.make_link()
+        admit = self.engine.admit if self.engine is not None else lambda restricted_nodes: None
+        self.restricted_nodes = RestrictedNodeStore(link, clock, admit)
+        self.presence = self._make_presence()
+        self.status_table = AgentStatusTable(
+            link, context.node_name, clock, self.restricted_nodes.is_restricted
+        )
+        self.registry = Registry(
+            link, home, clock, entropy, self.status_table.get, self.presence.turn, GATHER_S
+        )
+        self.registry.suspended = self._why_enrollment_is_suspended
+        self.lease = self._make_lease()
+        self.dispatcher = Dispatcher(link, self.lease, clock)
+        quiet_s = float(config.internal.remoted_shared_reload_s)
+        self.shared = SharedFiles(link, home.root, clock, self.lease.is_held, entropy, quiet_s)
+        self.known_nodes = KnownNodes(link, self.presence, clock, home.known_nodes, self.lease.is_held)
+        self.drains = DrainMarks(link, clock, home.drain_mark)
+        self.master_proxy = MasterProxy(self.dispatcher) if self.is_restricted else None
+        self.coordinator = AgentCoordinator(
+            link,
+            self.presence,
+            self.registry,
+            self.status_table,
+            self.shared,
+            self.restricted_nodes,
+            clock,
+            master=self.master_proxy,
+            guesses_groups=bool(config.internal.remoted_guess_agent_group),
+        )
+        self.gateway = None if self.is_restricted else self._open_gateway()
 
+    @property
+    def is_restricted(self) -> bool:
+        """True for a node with an issued worker's identity: it reaches the engine through a gateway only."""
+        return self.cluster_keys.credentials.is_issued
 
-def make_restricted_nodes(node: Node) -> RestrictedNodeStore:
-    """Return the issued identities. A node without an engine member admits none."""
-    admit = node.engine.admit if node.engine is not None else lambda restricted_nodes: None
-    return RestrictedNodeStore(node.link, node.clock, admit)
+    def is_cut_off(self) -> bool:
+        """Return True while the node can neither look up nor enroll agents. It still serves the agents that it knows."""
+        return self.presence.is_cut_off() or self.registry.kept() > 0
 
+    def make_link(self) -> EngineLink:
+        """Return a new connection to the engine, which does not run yet."""
+        context = self._context
+        return make_link(
+            context.config, self.placement, self.cluster_keys.credentials, context.clock, context.entropy
+        )
 
-def make_registry(node: Node) -> Registry:
-    """Return the registry of agents."""
-    registry = Registry(
-        node.link, node.home, node.clock, node.entropy, node.status_table.get, node.presence.turn, GATHER_S
-    )
-    registry.suspended = partial(_enrollment_block, node)
-    return registry
-
-
-def _enrollment_block(node: Node) -> str:
-    """Return why enrollment is suspended: the engine lost agents that another node still has on its disk.
-
-    New agents would get the ids of the lost ones. A node with an issued identity does not count, because a stolen one
-    could block all enrollment.
-    """
-    for node_info in node.presence.nodes():
-        is_trusted = not node.restricted_nodes.of_node(node_info.name)
-        if node_info.kept_agents > node.registry.count() and is_trusted:
-            return (
-                f"{node_info.name} keeps {node_info.kept_agents} agents that the cluster engine lost: "
-                "run garrison cluster recover"
+    def _make_presence(self) -> Presence:
+        context, placement = self._context, self.placement
+        own = make_node_info(
+            context.config, context.loaded.digest, placement, context.instance, context.host_name
+        )
+        presence = Presence(self.link, context.clock, own)
+        if placement.follows_route:
+            self.link.on_local_address = lambda address: presence.change(
+                address=announced_address(context.config, placement.address, address)
             )
-    return ""
+        return presence
 
+    def _why_enrollment_is_suspended(self) -> str:
+        """The engine lost agents that another node still has on its disk, and new agents would get their ids.
 
-def make_lease(node: Node) -> Lease:
-    """Return the master's lease. A node without a cluster is its own master."""
-    is_candidate = node.config.cluster.node_type == "master" or node.config.cluster.disabled
-    # The first master publishes its files and has the first passwords, so the operator must know which node it will be.
-    gives_way = node.placement.own != node.placement.members[0] and not node.home.registry_view.exists()
-    return Lease(
-        node.link,
-        node.clock,
-        node.instance,
-        is_candidate=is_candidate,
-        stream_leaders=LEADER_STREAMS,
-        gives_way=gives_way,
-    )
+        A node with an issued identity does not count, because a stolen one could block all enrollment.
+        """
+        for node in self.presence.nodes():
+            is_trusted = not self.restricted_nodes.of_node(node.name)
+            if node.kept_agents > self.registry.count() and is_trusted:
+                return (
+                    f"{node.name} keeps {node.kept_agents} agents that the cluster engine lost: "
+                    "run garrison cluster recover"
+                )
+        return ""
 
+    def _make_lease(self) -> Lease:
+        """A node without a cluster is its own master."""
+        context, cluster = self._context, self._context.config.cluster
+        # The first master publishes its files and has the first passwords, so the operator must know which node it will be.
+        gives_way = (
+            self.placement.own != self.placement.members[0] and not context.home.registry_view.exists()
+        )
+        return Lease(
+            self.link,
+            context.clock,
+            context.instance,
+            is_candidate=cluster.node_type == "master" or cluster.disabled,
+            stream_leaders=LEADER_STREAMS,
+            gives_way=gives_way,
+        )
 
-def make_shared_files(node: Node) -> SharedFiles:
-    """Return the files that all nodes share."""
-    quiet_s = float(node.config.internal.remoted_shared_reload_s)
-    return SharedFiles(node.link, node.home.root, node.clock, node.lease.is_held, node.entropy, quiet_s)
-
-
-def make_coordinator(node: Node) -> AgentCoordinator:
-    """Return the link between this node's agents and the cluster."""
-    return AgentCoordinator(
-        node.link,
-        node.presence,
-        node.registry,
-        node.status_table,
-        node.shared,
-        node.restricted_nodes,
-        node.clock,
-        master=node.master_proxy,
-        guesses_groups=bool(node.config.internal.remoted_guess_agent_group),
-    )
-
-
-def open_gateway(node: Node) -> Gateway | None:
-    """Serve restricted nodes, unless this node is one."""
-    if node.is_restricted:
-        return None
-    claims = WorkerClaims(
-        node.link,
-        node.clock,
-        node.restricted_nodes,
-        is_live=node.presence.is_live,
-        release=node.coordinator.release,
-    )
-    gateway = Gateway(node.link, node.clock, node.entropy, claims.checked)
-    node.link.open_gateway(gateway.answer)
-    return gateway
+    def _open_gateway(self) -> Gateway:
+        clock = self._context.clock
+        claims = WorkerClaims(
+            self.link,
+            clock,
+            self.restricted_nodes,
+            is_live=self.presence.is_live,
+            release=self.coordinator.release,
+        )
+        gateway = Gateway(self.link, clock, self._context.entropy, claims.checked)
+        self.link.open_gateway(gateway.answer)
+        return gateway

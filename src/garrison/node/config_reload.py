@@ -4,21 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from typing import TYPE_CHECKING
 
 from garrison.agent.responses import decode_table
-from garrison.analysis.ruleset_reader import load_ruleset
-from garrison.analysis.source import Source
 from garrison.cluster.rpc.nodes import ReloadOutcome
-from garrison.config.home import Home
+from garrison.cluster.settings.service import PushedConfig
 from garrison.config.model import ManagerConfig
-from garrison.config.reader import Loaded, load_manager
+from garrison.config.reader import load_manager
 from garrison.config.sections.reading import unrepaired
 from garrison.core.errors import ConfigError, GarrisonError
+from garrison.node.cluster_data import ClusterData
+from garrison.node.context import NodeContext
+from garrison.node.event_path import EventPath
+from garrison.outputs.service import OutputSet
 from garrison.pipeline.response_sender import table_of
-
-if TYPE_CHECKING:
-    from garrison.node.assemble import Node
 
 log = logging.getLogger(__name__)
 
@@ -43,9 +41,15 @@ RELOADED = ("ruleset", "alerts", "responding", "outputs")
 class ConfigReload:
     """The configuration of the running node, compared with its files."""
 
-    def __init__(self, node: Node, loaded: Loaded[ManagerConfig]) -> None:
-        self._node = node
-        self._loaded = loaded
+    def __init__(
+        self, context: NodeContext, data: ClusterData, events: EventPath, outputs: OutputSet
+    ) -> None:
+        self._context = context
+        self._data = data
+        self._events = events
+        self._outputs = outputs
+        self._loaded = context.loaded
+        self.pushed = PushedConfig(data.link, context.home, context.clock, self._apply_pushed)
 
     @property
     def in_use(self) -> ManagerConfig:
@@ -54,40 +58,38 @@ class ConfigReload:
 
     def _changed(self, config: ManagerConfig) -> list[str]:
         """Return the sections that differ from the node's configuration at its start."""
-        return [name for name in SECTIONS if getattr(config, name) != getattr(self._node.config, name)]
+        return [name for name in SECTIONS if getattr(config, name) != getattr(self._context.config, name)]
 
     async def reload(self) -> ReloadOutcome:
         """Apply the changed files."""
-        node = self._node
-        loaded = await asyncio.to_thread(load_manager, node.home)
+        loaded = await asyncio.to_thread(load_manager, self._context.home)
         if errors := unrepaired(loaded.warnings, self._loaded.warnings):
             raise ConfigError(errors)
         self._loaded = loaded
         changed = self._changed(loaded.config)
         reloaded = self._use_responses(loaded.config)
-        if await node.analysis.ruleset_reloader.reload(loaded.config):
+        if await self._events.analysis.ruleset_reloader.reload(loaded.config):
             reloaded.append("ruleset")
-        if await node.outputs.use(loaded.config.outputs):
+        if await self._outputs.use(loaded.config.outputs):
             reloaded.append("outputs")
-        node.presence.change(config_digest=loaded.digest)
+        self._data.presence.change(config_digest=loaded.digest)
         return ReloadOutcome(
             reloaded=reloaded,
             needs_restart=[name.rstrip("_") for name in changed if name not in RELOADED],
-            faults=list(node.analysis.ruleset_reloader.faults),
+            faults=list(self._events.analysis.ruleset_reloader.faults),
         )
 
     def _use_responses(self, config: ManagerConfig) -> list[str]:
         """Apply the active responses, even when the ruleset has faults; return the changed sections."""
-        node = self._node
-        node.analysis.use_responses(config)
-        node.responding.use(config.responding)
+        self._events.analysis.use_responses(config)
+        self._events.responding.use(config.responding)
         table = table_of(config.responding)
-        is_new, node.shared.response_table = node.shared.response_table != table, table
+        is_new, self._data.shared.response_table = self._data.shared.response_table != table, table
         return ["active-response"] if is_new else []
 
-    async def apply_pushed(self) -> str:
+    async def _apply_pushed(self) -> str:
         """Reload after a new pushed configuration; return the new fault of the ruleset, or an empty text."""
-        reloader = self._node.analysis.ruleset_reloader
+        reloader = self._events.analysis.ruleset_reloader
         former = reloader.fault
         outcome = await self.reload()
         if reloader.fault and not former:
@@ -100,24 +102,24 @@ class ConfigReload:
     async def unapplied(self) -> list[str]:
         """Return one text for each section of the files that is not in use, or for a fault of the files."""
         try:
-            config = (await asyncio.to_thread(load_manager, self._node.home)).config
+            config = (await asyncio.to_thread(load_manager, self._context.home)).config
         except GarrisonError as error:
             return [f"the files have faults, a restart would fail: {str(error).splitlines()[0][:300]}"]
-        found = [
+        texts = [
             f"<{SHOWN_NAMES.get(name, name)}> needs a restart"
             for name in self._changed(config)
             if name not in RELOADED
         ]
-        found += [
+        texts += [
             f"<{name}> needs a reload"
             for name in RELOADED
             if getattr(config, name) != getattr(self.in_use, name)
         ]
-        return found
+        return texts
 
     def problems(self) -> list[str]:
         """Return the faults of the pushed configuration, the newest version first."""
-        faults = [self._node.pushed.state().refused]
+        faults = [self.pushed.state().refused]
         if self._loaded.refused:
             faults.append(f"it conflicts with etc/ossec.conf and is not used: {self._loaded.refused[0]}")
         return [f"the pushed configuration: {fault}" for fault in faults if fault]
@@ -141,19 +143,16 @@ class ConfigReload:
 
     def unknown_responses(self) -> str:
         """Return a problem when rules order responses that agents do not know, because the master has none of them."""
-        node, responses = self._node, self.in_use.responding.responses
-        if node.lease.is_held() or not responses:
+        responses = self.in_use.responding.responses
+        if self._data.lease.is_held() or not responses:
             return ""
-        text = node.home.ar_conf.read_text("utf-8", "replace") if node.home.ar_conf.is_file() else ""
+        text = (
+            self._context.home.ar_conf.read_text("utf-8", "replace")
+            if self._context.home.ar_conf.is_file()
+            else ""
+        )
         known = {entry.name for entry in decode_table(text)}
-        names = sorted({each.name for each in responses} - known)
+        names = sorted({response.name for response in responses} - known)
         if not names:
             return ""
         return f"agents do not know the active responses {', '.join(names[:5])}: the master has none"
-
-
-def read_ruleset(home: Home) -> Source:
-    """Return the ruleset of the current files, for tests of rules before a reload."""
-    config = load_manager(home).config
-    timeframe_s = config.internal.analysisd_default_timeframe_s
-    return load_ruleset(config.ruleset, config.alerts, home.root, timeframe_s=timeframe_s)

@@ -67,45 +67,48 @@ async def serve(home: Home, clock: Clock, entropy: Entropy) -> int:
     for warning in loaded.warnings:
         log.warning("%s", warning)
     log.info(
-        "Started (pid: %d). Node '%s' of cluster '%s'.", os.getpid(), node.node_name, node.config.cluster.name
+        "Started (pid: %d). Node '%s' of cluster '%s'.",
+        os.getpid(),
+        node.context.node_name,
+        loaded.config.cluster.name,
     )
     log.info(
         "%s belongs to this node alone and is not copied to others: a change needs a reload or restart of this node",
         home.conf,
     )
-    log.info("%s", node.plan.words)
-    if node.plan.warning:
-        log.warning("%s", node.plan.warning)
-    _listen_to_signals(node.stop)
+    log.info("%s", node.events.plan.words)
+    if node.events.plan.warning:
+        log.warning("%s", node.events.plan.warning)
+    _listen_to_signals(node.context.stop)
     began = clock.monotonic()
     try:
         async with reporting(clock, lambda: unit_state(node, clock.monotonic() - began)):
             await _run_parts(node, clock)
     except GarrisonError as error:
         return _failed(error)
-    node.analysis.end()
-    node.event_counts.end()
-    node.event_journals.end(has_all_events=node.acceptor_pool is None or node.acceptor_pool.is_handed_on())
+    node.events.analysis.end()
+    node.events.counts.end()
+    node.events.wals.end(has_all_events=node.events.is_handed_on())
     log.info("Ended.")
-    return RESTART if node.restart_requested else 0
+    return RESTART if node.context.restart_requested else 0
 
 
 def unit_state(node: Node, uptime_s: float) -> UnitState:
     """A new member counts as started while it waits for the others, because operators start one after the other."""
-    if node.stop.is_set():
+    if node.context.stop.is_set():
         return UnitState(False, "Writing the remaining alerts")
     if fault := node.status.start_fault():
         return UnitState(False, f"Not started: {fault}")
-    master, members = node.lease.holder(), node.membership.current()
-    reason = node.status.refusal() or node.joining.problem
+    master, members = node.data.lease.holder(), node.duties.membership.current()
+    reason = node.status.refusal() or node.duties.joining.problem
     if not master and len(members) > 1:
-        is_started = node.is_ready or (not node.registry.has_view and uptime_s > ALONE_AFTER_S)
+        is_started = node.context.is_ready or (not node.data.registry.has_view and uptime_s > ALONE_AFTER_S)
         return UnitState(
             is_started, f"No master: {reason or 'waiting for a majority of ' + ', '.join(members)}"
         )
     if reason:
-        return UnitState(node.is_ready, f"Needs attention: {reason}")
-    if not node.is_ready:
+        return UnitState(node.context.is_ready, f"Needs attention: {reason}")
+    if not node.context.is_ready:
         return UnitState(False, "Loading the data of the cluster")
     return UnitState(True, f"Running; the master is {master or 'away'}")
 
@@ -134,7 +137,7 @@ class _Level:
 
     def keep(self, duty: Duty, name: str) -> asyncio.Task[object]:
         """Run the duty until the level ends; restart it after any error."""
-        return self.task_set.start(self._node.duties.keep(duty, self.stop, name), name=name)
+        return self.task_set.start(self._node.supervised.keep(duty, self.stop, name), name=name)
 
     def vital(self, part: NodePart, name: str) -> asyncio.Task[object]:
         """Run a part without which the node is useless: a `GarrisonError` of this part ends the node."""
@@ -144,7 +147,7 @@ class _Level:
                 await part.run(stop)
             except GarrisonError as error:
                 self._failed.append(error)
-                self._node.stop.set()
+                self._node.context.stop.set()
 
         return self.keep(run, name)
 
@@ -154,22 +157,24 @@ async def _run_parts(node: Node, clock: Clock) -> None:
     collect_rarely()
     failed: list[GarrisonError] = []
     engine, data, services = (_Level(name, node, failed) for name in ("engine", "data", "services"))
-    if node.engine is not None:
-        engine.vital(node.engine, "engine")
-    engine.vital(node.joining, "link")
-    await node.outputs.use(node.config.outputs)  # before the first alert, so that a new output misses none
+    if node.data.engine is not None:
+        engine.vital(node.data.engine, "engine")
+    engine.vital(node.duties.joining, "link")
+    await node.features.outputs.use(
+        node.context.config.outputs
+    )  # before the first alert, so that a new output misses none
     stores = _start_stores(node, data, clock)
     ports = [services.vital(node.control, "control")]
     await _until_known(node, clock)
-    await node.joining.step()  # a renamed node that is drained keeps its port closed
-    await node.backup.take_waiting(node.stop)
-    if not node.stop.is_set():
-        stores.append(data.keep(node.hosts.run, "host states"))
+    await node.duties.joining.step()  # a renamed node that is drained keeps its port closed
+    await node.backup.take_waiting(node.context.stop)
+    if not node.context.stop.is_set():
+        stores.append(data.keep(node.events.hosts.run, "host states"))
         ports += await _start_services(node, services, clock)
         await _until_open(node, clock)
-    await node.stop.wait()
-    await node.shared.finish()
-    node.analysis.outputs.accept_remaining()
+    await node.context.stop.wait()
+    await node.data.shared.finish()
+    node.events.analysis.outputs.accept_remaining()
     for level, tasks in ((services, ports), (data, stores)):
         level.stop.set()
         await asyncio.wait(tasks, timeout=ENDED_WITHIN_S)
@@ -188,65 +193,70 @@ async def _run_parts(node: Node, clock: Clock) -> None:
 def _start_stores(node: Node, level: _Level, clock: Clock) -> list[asyncio.Task[object]]:
     """Start the parts that follow the cluster's data; return the tasks that must end in order."""
     tasks = [
-        level.vital(node.presence, "presence"),
-        level.vital(node.analysis.outputs, "outputs"),
-        level.keep(node.outputs.run, "destinations"),
-        level.keep(node.status_table.run, "status"),
-        level.keep(node.coordinator.run, "conflicts"),
-        level.keep(node.registry.run, "registry"),
-        level.keep(node.lease.run, "lease"),
-        level.keep(node.shared.run, "shared files"),
-        level.keep(node.drains.run, "drains"),
-        level.keep(node.known_nodes.run, "known nodes"),
-        level.keep(node.pushed.run, "pushed configuration"),
-        level.keep(node.membership.run, "members"),
-        level.keep(partial(node.analysis.ruleset_reloader.keep, clock), "memory"),
-        level.keep(node.restricted_nodes.run, "identities"),
-        level.keep(node.joining.settle, "joining"),
+        level.vital(node.data.presence, "presence"),
+        level.vital(node.events.analysis.outputs, "outputs"),
+        level.keep(node.features.outputs.run, "destinations"),
+        level.keep(node.data.status_table.run, "status"),
+        level.keep(node.data.coordinator.run, "conflicts"),
+        level.keep(node.data.registry.run, "registry"),
+        level.keep(node.data.lease.run, "lease"),
+        level.keep(node.data.shared.run, "shared files"),
+        level.keep(node.data.drains.run, "drains"),
+        level.keep(node.data.known_nodes.run, "known nodes"),
+        level.keep(node.config_reload.pushed.run, "pushed configuration"),
+        level.keep(node.duties.membership.run, "members"),
+        level.keep(partial(node.events.analysis.ruleset_reloader.keep, clock), "memory"),
+        level.keep(node.data.restricted_nodes.run, "identities"),
+        level.keep(node.duties.joining.settle, "joining"),
     ]
-    if node.gateway is not None:
-        tasks.append(level.keep(node.gateway.run, "gateway"))
-    level.keep(node.own_entry.run, "own entry")
+    if node.data.gateway is not None:
+        tasks.append(level.keep(node.data.gateway.run, "gateway"))
+    level.keep(node.duties.own_entry.run, "own entry")
     return tasks
 
 
 async def _start_services(node: Node, level: _Level, clock: Clock) -> list[asyncio.Task[object]]:
     """Start the periodic duties and open the ports; return the tasks of the ports."""
-    ports = [level.vital(node.responding, "responses"), level.keep(node.event_journals.run, "event journal")]
-    await first_of(node.event_journals.replayed.wait(), clock.sleep(REPLAY_WITHIN_S), node.stop.wait())
-    await node.load.check()
+    ports = [
+        level.vital(node.events.responding, "responses"),
+        level.keep(node.events.wals.run, "event journal"),
+    ]
+    await first_of(node.events.wals.replayed.wait(), clock.sleep(REPLAY_WITHIN_S), node.context.stop.wait())
+    await node.duties.load.check()
     await node.status.sample()
     duties: dict[str, Duty] = {
         "rates": partial(every, clock, SAMPLE_EVERY_S, node.status.sample, name="rates"),
-        "groups": partial(every, clock, CHECK_EVERY_S, node.group_faults.check, name="groups"),
-        "ruleset": node.analysis.ruleset_reloader.follow,
-        "watch": node.watch.run,
-        "old agents": node.old_agents.run,
-        "refused configuration": node.pushed.retry,
-        "load": node.load.run,
-        "jobs": node.jobs.run,
-        "vulnerabilities": node.vulnerabilities.run,
-        "drain": node.draining.run,
-        "balance": node.balancer.run,
-        "leading members": node.membership.lead,
-        "leading known nodes": node.known_nodes.lead,
-        "alerts": node.alert_stream.run,
-        "history": node.history.run,
-        "history copies": node.history_copies.run,
-        "search": node.alert_search.run,
+        "groups": partial(every, clock, CHECK_EVERY_S, node.duties.group_faults.check, name="groups"),
+        "ruleset": node.events.analysis.ruleset_reloader.follow,
+        "watch": node.duties.agent_watch.run,
+        "old agents": node.duties.old_agents.run,
+        "refused configuration": node.config_reload.pushed.retry,
+        "load": node.duties.load.run,
+        "jobs": node.features.jobs.run,
+        "vulnerabilities": node.features.vulnerabilities.run,
+        "drain": node.duties.draining.run,
+        "balance": node.duties.balancer.run,
+        "leading members": node.duties.membership.lead,
+        "leading known nodes": node.data.known_nodes.lead,
+        "alerts": node.events.alert_stream.run,
+        "history": node.features.history.run,
+        "history copies": node.features.history_copies.run,
+        "search": node.features.alert_search.run,
     }
-    if node.config.feeds.url:
-        duties["feed fetch"] = node.vulnerabilities.fetch
-    if node.logtest is not None:
-        duties["log test"] = partial(node.logtest.run, sweep_every_s=node.config.rule_test.session_timeout_s)
-    if node.admission is not None:
-        duties["admission"] = node.admission.run
+    if node.context.config.feeds.url:
+        duties["feed fetch"] = node.features.vulnerabilities.fetch
+    if node.features.logtest is not None:
+        duties["log test"] = partial(
+            node.features.logtest.run, sweep_every_s=node.context.config.rule_test.session_timeout_s
+        )
+    if node.duties.admission is not None:
+        duties["admission"] = node.duties.admission.run
     for name, duty in duties.items():
         level.keep(duty, name)
     servers: dict[str, NodePart | None] = {
-        "agents": node.agents,
-        **{f"syslog {place}": syslog for place, syslog in enumerate(node.syslog)},
-        "enrollment": node.enrollment,
+        "agents": node.events.agents,
+        **{f"syslog {place}": syslog for place, syslog in enumerate(node.events.syslog)},
+        "enrollment": node.events.enrollment,
         "api": node.api,
     }
     return ports + [level.vital(server, name) for name, server in servers.items() if server is not None]
@@ -256,15 +266,20 @@ async def _until_known(node: Node, clock: Clock) -> None:
     """Wait until the data of the cluster is loaded. Without a master, go on with the local copy."""
     began = clock.monotonic()
     deadline = began + READY_WITHIN_S
-    while not node.stop.is_set() and clock.monotonic() < deadline:
-        caught_up = (node.presence.entered, node.registry.caught_up, node.shared.settled, node.drains.settled)
-        has_master = bool(node.link.is_connected() and node.lease.holder())
-        if all(each.is_set() for each in caught_up) and has_master:
+    while not node.context.stop.is_set() and clock.monotonic() < deadline:
+        caught_up = (
+            node.data.presence.entered,
+            node.data.registry.caught_up,
+            node.data.shared.settled,
+            node.data.drains.settled,
+        )
+        has_master = bool(node.data.link.is_connected() and node.data.lease.holder())
+        if all(event.is_set() for event in caught_up) and has_master:
             return
-        if starts_alone(node.registry.has_view, has_master, clock.monotonic() - began):
+        if starts_alone(node.data.registry.has_view, has_master, clock.monotonic() - began):
             log.warning("The cluster has no master: this node starts with the agents that it knew before")
             return
-        await pause(clock, 0.05, node.stop)
+        await pause(clock, 0.05, node.context.stop)
 
 
 def starts_alone(has_view: bool, has_master: bool, waited_s: float) -> bool:
@@ -275,9 +290,9 @@ def starts_alone(has_view: bool, has_master: bool, waited_s: float) -> bool:
 async def _until_open(node: Node, clock: Clock) -> None:
     """Wait for the ports, and until a new engine has this node's data. The node is ready then."""
     deadline = clock.monotonic() + READY_WITHIN_S
-    while not node.stop.is_set():
-        if node.status.is_open() and not (node.joining.is_founding() and clock.monotonic() < deadline):
-            node.is_ready = True
+    while not node.context.stop.is_set():
+        if node.status.is_open() and not (node.duties.joining.is_founding() and clock.monotonic() < deadline):
+            node.context.is_ready = True
             gc.freeze()
             return
-        await pause(clock, 0.02, node.stop)
+        await pause(clock, 0.02, node.context.stop)

@@ -11,37 +11,38 @@ from garrison.pipeline.events import EventPipeline
 
 
 class AlertTap:
-    """The tap of one process. `hand` gets each batch."""
+    """The tap of one process. `on_alerts` gets each batch."""
 
-    def __init__(self, pipeline: EventPipeline, clock: Clock, hand: Callable[[AlertBatch], None]) -> None:
+    def __init__(
+        self, pipeline: EventPipeline, clock: Clock, on_alerts: Callable[[AlertBatch], None]
+    ) -> None:
         self._pipeline = pipeline
         self._clock = clock
-        self._hand = hand
-        self._outflow = BatchCollector()
+        self._on_alerts = on_alerts
+        self._collector = BatchCollector()
         self._min_level = 0
         self._task_set = TaskSet("tap")
-        self._shut = Stop()
-        self._shut.set()
+        self._closed = Stop()
+        self._closed.set()
 
-    def turn(self, min_level: int | None) -> None:
+    def watch_alerts(self, min_level: int | None) -> None:
         """Copies alerts of at least this level from now on; None stops."""
         if min_level is None:
-            self._pipeline.heard_by = None
-            self._shut.set()
+            self._pipeline.set_alert_listener(None)
+            self._closed.set()
             return
         self._min_level = min_level
-        self._pipeline.heard_by = self._hear
-        if self._shut.is_set():
-            self._shut = Stop()
-            self._outflow.take()
-            self._task_set.start(self._flow(self._shut), name="flow")
+        self._pipeline.set_alert_listener(self._collect)
+        if self._closed.is_set():
+            self._closed = Stop()
+            self._collector.take()
+            self._task_set.start(self._send_batches(self._closed), name="batches")
 
-    def _hear(self, level: int, line: bytes) -> None:
+    def _collect(self, level: int, line: bytes) -> None:
         if level >= self._min_level:
-            self._outflow.add(level, line)
+            self._collector.add(level, line)
 
-    async def _flow(self, shut: Stop) -> None:
-        """Passes on the collected alerts until the tap is closed."""
-        while await pause(self._clock, BATCH_EVERY_S, shut):
-            if (batch := self._outflow.take()) is not None:
-                self._hand(batch)
+    async def _send_batches(self, closed: Stop) -> None:
+        while await pause(self._clock, BATCH_EVERY_S, closed):
+            if (batch := self._collector.take()) is not None:
+                self._on_alerts(batch)

@@ -1,7 +1,7 @@
 """Analyzes events in order, and writes alerts and archives.
 
-The channel offers batches and never waits. When the outputs cannot take more, for example because the disk is full, the
-channel stops reading until there is room.
+The ports offer batches and never wait. When the outputs cannot take more, for example because the disk is full, the
+result of `offer` applies backpressure: the ports stop reading until `wait_for_room` returns.
 """
 
 from __future__ import annotations
@@ -36,25 +36,33 @@ _arrival_of: Callable[[Event], Arrival] = partial(tuple.__new__, Arrival)
 """`Arrival._make` without its Python code."""
 
 
-class _Growth:
-    """The growth of a count, for one log line a minute."""
+def _ignore(value: object) -> None:
+    """The default of a listener."""
+
+
+class _IncreaseThrottle:
+    """Reports the increase of a counter at most once in LOG_EVERY_S."""
 
     def __init__(self) -> None:
-        self._logged, self._due = 0, 0.0
+        self._reported_count, self._next_at = 0, 0.0
 
-    def due(self, count: int, now: Callable[[], float]) -> int:
-        """The growth since the last line; 0 while no line is due."""
-        if count == self._logged:
+    def take_increase(self, count: int, now: Callable[[], float]) -> int:
+        """Return the increase since the last report; 0 while no report is due."""
+        if count == self._reported_count:
             return 0
         at = now()
-        if self._due - LOG_EVERY_S <= at < self._due:
+        if self._next_at - LOG_EVERY_S <= at < self._next_at:
             return 0
-        grown, self._logged, self._due = count - self._logged, count, at + LOG_EVERY_S
-        return max(grown, 0)
+        increase, self._reported_count, self._next_at = count - self._reported_count, count, at + LOG_EVERY_S
+        return max(increase, 0)
 
 
 class EventPipeline:
-    """The analysis and outputs of one process."""
+    """The analysis and outputs of one process.
+
+    `on_events` and `on_dump_request` are those of `AnalysisListeners`. `on_written` gets the total of events whose records
+    are all in files. `on_agentless` gets the total of events from syslog, the API and this node itself.
+    """
 
     def __init__(
         self,
@@ -62,36 +70,40 @@ class EventPipeline:
         outputs: AlertSink,
         now: Callable[[], float],
         orders: RuleOrders | None = None,
+        *,
+        on_events: Callable[[Sequence[Event]], None] = _ignore,
+        on_dump_request: Callable[[DumpRequest], None] = _ignore,
+        on_written: Callable[[int], None] = _ignore,
+        on_agentless: Callable[[int], None] = _ignore,
     ) -> None:
         self._analyzer = analyzer
         self._orders = orders
         self._now = now
         self._outputs = outputs
+        self._on_events = on_events
+        self._on_dump_request = on_dump_request
+        self._on_written = on_written
+        self._on_agentless = on_agentless
+        self._on_alert: Callable[[int, bytes], None] | None = None
         self.received = 0
         self.alerts = 0
         self.failed = 0
-        self.heard_by: Callable[[int, bytes], None] | None = None
-        """Gets the level and the line of each alert while a client watches alerts live."""
-        self._own = 0
+        self._agentless = 0
         self.recent = RecentEventIds()
         self._written = WrittenEvents()
         outputs.written = self._note_written
-        self.count_written: Callable[[int], None] = lambda events: None
-        """Gets the number of events whose records are all in files."""
-        self.count_own: Callable[[int], None] = lambda events: None
-        """Gets the number of events from syslog senders and from this node itself."""
-        self.observe: Callable[[Sequence[Event]], None] = lambda events: None
-        """Sees all events before their analysis."""
-        self._slow, self._refused = _Growth(), _Growth()
-        self.ask: Callable[[DumpRequest], None] = lambda request: None
-        """Asks an agent for the results of its configuration assessment."""
+        self._slow, self._undecodable = _IncreaseThrottle(), _IncreaseThrottle()
 
-    def swap(self, analyzer: Analyzer) -> None:
+    def set_alert_listener(self, listener: Callable[[int, bytes], None] | None) -> None:
+        """Passes the level and the line of each alert to `listener` from now on; None stops that."""
+        self._on_alert = listener
+
+    def replace_analyzer(self, analyzer: Analyzer) -> None:
         """Replaces the analyzer from the next event on."""
         self._analyzer = analyzer
 
     def offer(self, batch: Sequence[AgentEvent]) -> bool:
-        """Analyzes the batch. False when the channel should stop reading until `room` returns."""
+        """Analyzes the batch. False when the port should stop reading; see `wait_for_room`."""
         self._analyze(map(event_of, batch))
         return self._after_batch()
 
@@ -110,11 +122,11 @@ class EventPipeline:
         """As `offer`, for lines of a syslog sender. `sender` is their location."""
         at = self._now()
         location = sender.encode()
-        return self.offer_own([("2", location, line, at, b"") for line in lines])
+        return self.offer_agentless([("2", location, line, at, b"") for line in lines])
 
-    def offer_own(self, events: Sequence[Event]) -> bool:
-        """As `offer`, for events of the API or of a journal."""
-        self._count_own(len(events))
+    def offer_agentless(self, events: Sequence[Event]) -> bool:
+        """As `offer`, for events of the API or of a write-ahead log."""
+        self._count_agentless(len(events))
         self._analyze(events)
         return self._after_batch()
 
@@ -127,46 +139,46 @@ class EventPipeline:
         self.after_written(lambda: self.recent.save(path))
 
     def _note_written(self, events: int) -> None:
-        self.count_written(events)
+        self._on_written(events)
         self._written.advance(events)
 
     @property
-    def unjudged(self) -> int:
+    def backlog(self) -> int:
         """Number of events that wait for analysis. It is 0, because they are analyzed at once."""
         return 0
 
     @property
-    def unfinished(self) -> int:
+    def timed_out(self) -> int:
         """Number of events that took too long. Some of their patterns counted as not matching."""
         return self._analyzer.state.unfinished
 
     def _after_batch(self) -> bool:
         """True while the outputs take more. Logs events that took too long or could not be decoded."""
         state = self._analyzer.state
-        if count := self._slow.due(state.unfinished, self._now):
+        if count := self._slow.take_increase(state.unfinished, self._now):
             log.warning(
                 "%d events took too long: part of their patterns counted as not matching. "
                 "garrison logtest --explain shows which pattern is slow for a log.",
                 count,
             )
-        if count := self._refused.due(state.modules.refused, self._now):
+        if count := self._undecodable.take_increase(state.modules.refused, self._now):
             log.warning(
                 "%d events could not be decoded and have no fields or no alert. The last one is from %s",
                 count,
                 state.modules.refusal,
             )
         for request in state.modules.results.take_requests():
-            self.ask(request)
+            self._on_dump_request(request)
         return self._outputs.has_room()
 
-    async def room(self) -> None:
+    async def wait_for_room(self) -> None:
         """Returns when the outputs take more."""
-        await self._outputs.room()
+        await self._outputs.wait_for_room()
 
-    def tell(self, agent: Agent, source: bytes, text: bytes, at: float) -> None:
+    def emit_internal_event(self, agent: Agent, source: bytes, text: bytes, at: float) -> None:
         """Analyzes an event of this node about an agent, such as its disconnection."""
         location = internal_location(agent.id, agent.name, agent.ip, source)
-        self._count_own(1)
+        self._count_agentless(1)
         self._analyze([Arrival("1", location, text, at)])
 
     def _analyze(self, offered: Iterable[Event]) -> None:
@@ -176,36 +188,36 @@ class EventPipeline:
         """
         arrivals = list(map(_arrival_of, offered))
         self.received += len(arrivals)
-        arrivals = [each for each in arrivals if not each.id or self.recent.is_new(each.id)]
-        self.observe(arrivals)
+        arrivals = [arrival for arrival in arrivals if not arrival.id or self.recent.is_new(arrival.id)]
+        self._on_events(arrivals)
         analyzer = self._analyzer
-        decoded = self._each(analyzer.decode, arrivals, decoding_order(arrivals))
-        verdicts = self._each(analyzer.apply_rules, decoded, range(len(decoded)))
+        decoded = self._run_stage(analyzer.decode, arrivals, decoding_order(arrivals))
+        verdicts = self._run_stage(analyzer.apply_rules, decoded, range(len(decoded)))
         events = [(arrival, verdict) for arrival, verdict in zip(arrivals, verdicts, strict=True) if verdict]
         self._write(events)
         self._outputs.spool(events)
         self._outputs.note_analyzed(self.received)
 
-    def _count_own(self, events: int) -> None:
-        self._own += events
-        self.count_own(self._own)
+    def _count_agentless(self, events: int) -> None:
+        self._agentless += events
+        self._on_agentless(self._agentless)
 
-    def _each(
-        self, step: Callable[[_In], _Out | None], events: Sequence[_In | None], order: Iterable[int]
+    def _run_stage(
+        self, stage: Callable[[_In], _Out | None], events: Sequence[_In | None], order: Iterable[int]
     ) -> list[_Out | None]:
-        """The results of `step`, in the order of the events; None where there is none. The work is done in `order`.
+        """The results of `stage`, in the order of the events; None where there is none. The work is done in `order`.
 
         A bug of ours that one event triggers is logged, so that the other events are analyzed.
         """
-        done: list[_Out | None] = [None] * len(events)
-        for place in order:
+        results: list[_Out | None] = [None] * len(events)
+        for index in order:
             try:
-                if (event := events[place]) is not None:
-                    done[place] = step(event)
+                if (event := events[index]) is not None:
+                    results[index] = stage(event)
             except Exception:
                 self.failed += 1
                 log.exception("An event could not be analyzed.")
-        return done
+        return results
 
     def _write(self, events: list[tuple[Arrival, Verdict]]) -> None:
         verdicts: list[tuple[Verdict, bytes]] = []
@@ -227,8 +239,8 @@ class EventPipeline:
             try:
                 if self._orders is not None and verdict.is_recorded:
                     self._orders.consider(verdict, line, first if is_further else None)
-                if line is not None and self.heard_by is not None:
-                    self.heard_by(verdict.level, line)
-            except Exception:  # as in `_each`
+                if line is not None and self._on_alert is not None:
+                    self._on_alert(verdict.level, line)
+            except Exception:  # as in `_run_stage`
                 self.failed += 1
                 log.exception("An alert could not be passed to its responses or listeners.")

@@ -89,12 +89,12 @@ class ResponseSender:
         if refusal := decode_refusal(text):
             self._miss(refusal[0], agent, refusal[1])
 
-    def ask(self, request: DumpRequest) -> None:
+    def request_dump(self, request: DumpRequest) -> None:
         """Asks an agent for all results of a policy in the background. A dropped request is repeated at the next scan."""
         if len(self._task_set) < MAX_ORDERS:
-            self._task_set.start(self._ask(request), name="assessment")
+            self._task_set.start(self._send_dump_request(request), name="assessment")
 
-    async def _ask(self, request: DumpRequest) -> None:
+    async def _send_dump_request(self, request: DumpRequest) -> None:
         message = control.encode_assessment_request(request.policy, is_first=request.is_first)
         await self._sent(lambda: [(message, [request.agent])])
 

@@ -48,10 +48,10 @@ class ReplayTarget(Protocol):
     """The analysis, in this process or in another; see `EventPipeline`."""
 
     def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool: ...
-    def offer_own(self, events: Sequence[Event]) -> bool: ...
+    def offer_agentless(self, events: Sequence[Event]) -> bool: ...
     def after_written(self, callback: Callable[[], None]) -> None: ...
     def has_room(self) -> bool: ...
-    async def room(self) -> None: ...
+    async def wait_for_room(self) -> None: ...
 
 
 class NodeWals:
@@ -97,21 +97,21 @@ class NodeWals:
         self._analysis.after_written(partial(self._syslog.release, self._syslog.position))
         return has_room and self._syslog.has_room()
 
-    async def room(self) -> None:
-        """As `EventPipeline.room`, and for the journals of syslog and the API."""
+    async def wait_for_room(self) -> None:
+        """As `EventPipeline.wait_for_room`, and for the journals of syslog and the API."""
         for journal in (self._syslog, self._api):
             if not journal.has_room():
-                await journal.room()
-        await self._analysis.room()
+                await journal.wait_for_room()
+        await self._analysis.wait_for_room()
 
     # -- the sink of the API
 
-    def offer_own(self, events: Sequence[Event]) -> bool:
-        """As `EventPipeline.offer_own`. The journal finds a fatal event, which its caller would send forever."""
+    def offer_agentless(self, events: Sequence[Event]) -> bool:
+        """As `EventPipeline.offer_agentless`. The journal finds a fatal event, which its caller would send forever."""
         events = [event for event in events if event[2] not in self._fatal_texts]
         for (location, at), group in groupby(events, lambda event: (event[1], event[3])):
             self._api.append(location.decode(), at, [event[2] for event in group], is_sealed=False)
-        has_room = self._analysis.offer_own(events)
+        has_room = self._analysis.offer_agentless(events)
         self._analysis.after_written(partial(self._api.release, self._api.position))
         return has_room
 
@@ -179,7 +179,7 @@ class NodeWals:
             end = min(done + step, suspect_end) if done < suspect_end else _step_end(events, done)
             written = asyncio.Event()
             segment.note(done, end)
-            self._analysis.offer_own(events[done:end])
+            self._analysis.offer_agentless(events[done:end])
             self._analysis.after_written(written.set)
             await first_of(written.wait(), stop.wait())
             if not written.is_set():

@@ -90,7 +90,7 @@ class ControlLink(asyncio.Protocol):
         """False while the other process reads too slowly."""
         return self._has_room.is_set()
 
-    async def room(self) -> None:
+    async def wait_for_room(self) -> None:
         """Returns when `has_room` is True or the stream has ended."""
         await self._has_room.wait()
 

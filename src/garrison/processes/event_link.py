@@ -83,10 +83,10 @@ class EventSender(asyncio.Protocol):
 
     @property
     def has_room(self) -> bool:
-        """False while the stream is full: wait for `room` before you add more."""
+        """False while the stream is full: wait for `wait_for_room` before you add more."""
         return self._has_room.is_set()
 
-    async def room(self) -> None:
+    async def wait_for_room(self) -> None:
         """Returns when the stream has room or has ended."""
         await self._has_room.wait()
 
@@ -118,7 +118,7 @@ class EventReceiver(asyncio.Protocol):
         room: Callable[[], Awaitable[None]],
         lost: Callable[[], None] = lambda: None,
     ) -> None:
-        """`take` gets one batch at a time. When it returns False, it gets the next one after `room` has returned."""
+        """`take` gets one batch at a time. When it returns False, it gets the next one after `wait_for_room` has returned."""
         self._take = take
         self._room = room
         self._lost = lost

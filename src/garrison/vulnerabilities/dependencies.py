@@ -26,14 +26,14 @@ class FindingEventPort(Protocol):
         """True while it takes more events."""
         ...
 
-    def tell(self, agent: Agent, source: bytes, text: bytes, at: float) -> None:
+    def emit_internal_event(self, agent: Agent, source: bytes, text: bytes, at: float) -> None:
         """Take an event about an agent."""
         ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VulnerabilityDependencies:
-    """`hosts_moment` changes with the host states. `run_noted` runs a command and records it in the journal."""
+    """`hosts_moment` changes with the host states. `run_audited` runs a command and records it in the journal."""
 
     folder: VulnerabilityFolder
     config: FeedsConfig
@@ -47,7 +47,7 @@ class VulnerabilityDependencies:
     is_restricted: bool
     is_master: Callable[[], bool]
     hosts_moment: Callable[[], int]
-    run_noted: Callable[[Request[Any], str], Awaitable[Any]]
+    run_audited: Callable[[Request[Any], str], Awaitable[Any]]
 
     def require_trusted(self) -> None:
         """Raise `Refused` on a restricted node."""

@@ -33,7 +33,7 @@ async def fetch_feed(deps: VulnerabilityDependencies) -> None:
                 raise FeedError(f"the server answers with status {response.status_code}")
             async for piece in response.aiter_raw(PIECE_BYTES):
                 await asyncio.to_thread(deps.folder.append, upload, piece)
-        await deps.run_noted(ImportFeed(upload, config.signer), "feed fetch")
+        await deps.run_audited(ImportFeed(upload, config.signer), "feed fetch")
     except (httpx.HTTPError, httpx.InvalidURL, TimeoutError) as error:
         raise FeedError(without_secrets(str(error)) or type(error).__name__) from error
     finally:

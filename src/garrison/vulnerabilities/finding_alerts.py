@@ -45,7 +45,9 @@ class FindingAlerts:
             return False
         for identity, text in found.events:
             if agent := deps.registry.agent(identity):
-                deps.analysis.tell(agent, LOCATION, text.encode(), deps.clock.now().timestamp())
+                deps.analysis.emit_internal_event(
+                    agent, LOCATION, text.encode(), deps.clock.now().timestamp()
+                )
                 await asyncio.sleep(0)
         for identity, count in found.omitted.items():
             self.omitted += count

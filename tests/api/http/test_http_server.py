@@ -243,7 +243,7 @@ def test_a_reader_that_pauses_gets_the_number_of_missed_alerts(tmp_path: Path) -
             await reader.readuntil(b": alerts from now on")
             line = b'{"id":"1.0","full_log":"' + b"x" * 4000 + b'"}'
             for number in range(40):
-                node.stream.hand(AlertBatch(number * 250, 250, (line,) * 250))
+                node.stream.publish(AlertBatch(number * 250, 250, (line,) * 250))
                 await asyncio.sleep(0.001)
             async with asyncio.timeout(120):
                 while await reader.readline() != b"event: gap\n":

@@ -71,15 +71,15 @@ async def test_a_home_without_a_record_tells_its_origin_before_a_start_overwrite
 ) -> None:
     node = idle_node(tmp_path)
     known = [NodeInfo(name="m1", address="10.0.0.1", is_member=True), NodeInfo(name="w1", address="10.0.0.2")]
-    node.home.known_nodes.write_bytes(encode(known[: 1 + has_worker]))
-    (node.home.engine / "layout").write_text("alone")
-    (node.home.queue / "shared-base.json").write_text("{}")
-    origin = load_origin(node.home)
+    node.context.home.known_nodes.write_bytes(encode(known[: 1 + has_worker]))
+    (node.context.home.engine / "layout").write_text("alone")
+    (node.context.home.queue / "shared-base.json").write_text("{}")
+    origin = load_origin(node.context.home)
     assert origin is not None and origin.place.is_only_member and origin.place.node_name == "m1"
-    assert origin.place.authorities == node.cluster_keys.credentials.authority_digests
+    assert origin.place.authorities == node.data.cluster_keys.credentials.authority_digests
     assert origin.has_other_nodes is has_worker
-    (node.home.engine / "tls/node.pem").unlink()
-    assert load_origin(node.home) == origin
+    (node.context.home.engine / "tls/node.pem").unlink()
+    assert load_origin(node.context.home) == origin
 
 
 @pytest.mark.parametrize("has_joined", [False, True])

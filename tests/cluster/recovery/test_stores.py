@@ -7,11 +7,9 @@ from pathlib import Path
 
 from garrison.cli.backup.restore import RESTORERS
 from garrison.cli.backup.save import SAVERS
-from garrison.cluster.recovery.commands import RecoveryCommands
 from garrison.cluster.recovery.stores import STORES
 from garrison.config.home import NODE_FOLDERS
 from garrison.filesync.manifest import FILES, FOLDERS
-from garrison.node.command_sets import command_dependencies, make_command_sets
 from tests.support.idle_node import idle_node
 from tests.support.played import played
 
@@ -53,7 +51,5 @@ def test_every_path_in_a_home_belongs_to_a_store() -> None:
 @played
 async def test_each_store_has_the_steps_that_the_list_promises(tmp_path: Path) -> None:
     node = idle_node(tmp_path)
-    sets = make_command_sets(node, command_dependencies(node))
-    (recovery,) = (commands for commands in sets if isinstance(commands, RecoveryCommands))
     assert set(SAVERS) == set(RESTORERS) == {store for store in STORES if store.is_saved}
-    assert set(recovery.steps) == {store for store in STORES if store.is_recovered}
+    assert set(node.recovery.steps) == {store for store in STORES if store.is_recovered}

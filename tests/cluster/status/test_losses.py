@@ -30,7 +30,7 @@ def test_each_kind_of_loss_has_a_translation() -> None:
 @played
 async def test_the_status_has_the_counters_of_all_parts_and_marks_its_own_cuts(tmp_path: Path) -> None:
     node = idle_node(tmp_path)
-    node.link.dropped_messages, node.event_journals.skipped = 3, 4
+    node.data.link.dropped_messages, node.events.wals.skipped = 3, 4
     status = node.status.status()
     assert status.dropped.keys() <= KINDS.keys() and status.dropped["node_messages"] == 3
     assert f"4 {KINDS['journal_messages']}" in status.problems

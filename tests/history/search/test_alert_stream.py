@@ -87,11 +87,11 @@ def test_the_request_of_a_lost_node_expires() -> None:
 def test_alerts_reach_listeners_at_other_nodes() -> None:
     async def work() -> None:
         async with lab("m1", "m.2 x") as nodes:
-            nodes.streams["m.2 x"].hand(AlertBatch(0, 1, lines(3)))
+            nodes.streams["m.2 x"].publish(AlertBatch(0, 1, lines(3)))
             listener = nodes.streams["m1"].listen(7)
             await nodes.clock.advance(1)
-            nodes.streams["m.2 x"].hand(AlertBatch(1, 3, lines(3, 7, 12)))
-            nodes.streams["m1"].hand(AlertBatch(0, 1, lines(8)))
+            nodes.streams["m.2 x"].publish(AlertBatch(1, 3, lines(3, 7, 12)))
+            nodes.streams["m1"].publish(AlertBatch(0, 1, lines(8)))
             await nodes.clock.advance(0.1)
             await listener.wait(1)
             found = []
@@ -111,7 +111,7 @@ def test_a_hostile_message_is_ignored() -> None:
             link = nodes.hub.link("m3")
             for subject in ("alerts.live.m2", "alerts.live.=zz", "alerts.wanted"):
                 await link.publish(subject, b"\xff")
-            nodes.streams["m2"].hand(AlertBatch(0, 1, lines(3)))
+            nodes.streams["m2"].publish(AlertBatch(0, 1, lines(3)))
             await nodes.clock.advance(1)
             assert len(listener.buffer) == 1 and nodes.taps["m2"] == 0
 

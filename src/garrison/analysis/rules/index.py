@@ -41,17 +41,17 @@ def index_tree(roots: Iterable[RuleNode]) -> None:
             node.child_indexes = _child_indexes(node.children)
 
 
-def _child_indexes(children: list[RuleNode]) -> dict[bytes | None, ChildIndex]:
+def _child_indexes(children: list[RuleNode]) -> dict[bytes | None, ChildIndex[RuleNode]]:
     names = {child.rule.decoded_as for child in children}
     keys = [_index_key(child.rule) for child in children]
-    child_indexes: dict[bytes | None, ChildIndex] = {}
+    child_indexes: dict[bytes | None, ChildIndex[RuleNode]] = {}
     for name in (None, *names):
         places = [at for at, child in enumerate(children) if child.rule.decoded_as in (None, name)]
         child_indexes[name] = _child_index([children[at] for at in places], [keys[at] for at in places])
     return child_indexes
 
 
-def _child_index(nodes: list[RuleNode], keys: Sequence[IndexKey]) -> ChildIndex:
+def _child_index(nodes: list[RuleNode], keys: Sequence[IndexKey]) -> ChildIndex[RuleNode]:
     child_index = ChildIndex(nodes)
     if len(nodes) <= MAX_UNINDEXED:
         return child_index
@@ -71,7 +71,7 @@ def _child_index(nodes: list[RuleNode], keys: Sequence[IndexKey]) -> ChildIndex:
     return child_index
 
 
-def _add_table(child_index: ChildIndex, subject: str | bytes, table: FieldTable) -> None:
+def _add_table(child_index: ChildIndex[RuleNode], subject: str | bytes, table: FieldTable) -> None:
     if isinstance(subject, bytes):
         child_index.add_dynamic(subject.lower(), table)
     elif subject in conditions.SPECIAL:

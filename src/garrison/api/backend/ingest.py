@@ -28,10 +28,10 @@ class IngestPort(Protocol):
         """True while it takes more events."""
         ...
 
-    async def room(self) -> None:
+    async def wait_for_room(self) -> None:
         """Return when it takes more events."""
 
-    def offer_own(self, events: Sequence[Event]) -> bool:
+    def offer_agentless(self, events: Sequence[Event]) -> bool:
         """Take all events."""
         ...
 
@@ -75,9 +75,11 @@ class IngestAnswers:
     async def _write(self, logs: Sequence[tuple[str, str]]) -> None:
         at, written = self._clock.now().timestamp(), asyncio.Event()
         for first in range(0, len(logs), MAX_EVENTS):
-            await self._analysis.room()
+            await self._analysis.wait_for_room()
             batch = logs[first : first + MAX_EVENTS]
-            self._analysis.offer_own([("1", where.encode(), text.encode(), at, b"") for where, text in batch])
+            self._analysis.offer_agentless(
+                [("1", where.encode(), text.encode(), at, b"") for where, text in batch]
+            )
             await asyncio.sleep(0)  # agents get their turn
         self._analysis.after_written(written.set)
         await written.wait()

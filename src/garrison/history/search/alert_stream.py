@@ -44,7 +44,7 @@ log = logging.getLogger(__name__)
 
 
 SetTap = Callable[[int | None], None]
-"""Sets the lowest level that the node's alert tap passes on, or closes it with None. See `AlertTap.turn`."""
+"""Sets the lowest level that the node's alert tap passes on, or closes it with None. See `AlertTap.watch_alerts`."""
 
 
 class StreamListener:
@@ -81,10 +81,10 @@ class StreamListener:
 class AlertStream:
     """Implements `garrison.api.ports.AlertStreamPort` while `run` runs."""
 
-    def __init__(self, link: ClusterLink, clock: Clock, turn: SetTap) -> None:
+    def __init__(self, link: ClusterLink, clock: Clock, set_tap: SetTap) -> None:
         self._link = link
         self._clock = clock
-        self._set_tap = turn
+        self._set_tap = set_tap
         self._listeners: set[StreamListener] = set()
         self._wanted: dict[str, tuple[int, float]] = {}
         """Node -> the lowest level requested there, and the time at which the request expires."""
@@ -202,7 +202,7 @@ class AlertStream:
 
     # -- alerts
 
-    def hand(self, batch: AlertBatch) -> None:
+    def publish(self, batch: AlertBatch) -> None:
         """Deliver a batch of this node's alerts. Other nodes miss it if the previous one is still being sent."""
         self._deliver(self._link.node_name, batch)
         if self._wanted and (self._publishing is None or self._publishing.done()):

@@ -46,7 +46,7 @@ class AcceptorStream:
             deps.after_written(partial(confirm, self.received))
             return has_room()
 
-        self.inlet = EventReceiver(take_batch, deps.events.room)
+        self.inlet = EventReceiver(take_batch, deps.events.wait_for_room)
 
 
 class AcceptorHandle:

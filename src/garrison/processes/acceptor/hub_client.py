@@ -305,7 +305,7 @@ class HubPorts:
             self._outlet.add(event_of(event))
         return self._outlet.has_room and self._link.has_room
 
-    async def room(self) -> None:
+    async def wait_for_room(self) -> None:
         while not (self._outlet.has_room and self._link.has_room):
-            await self._outlet.room()
-            await self._link.room()
+            await self._outlet.wait_for_room()
+            await self._link.wait_for_room()

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
 
-from garrison.alerts.response import ResponseOrder
 from garrison.alerts.tally import AlertCounts
 from garrison.analysis.modules.assessment_results import DumpRequest
 from garrison.cluster.rpc.nodes import ProcessStatus
@@ -15,8 +13,8 @@ from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import PeerError
 from garrison.core.tasks import Stop, TaskSet
-from garrison.history.search.live import AlertBatch
 from garrison.pipeline.event_counts_store import EventCounts
+from garrison.pipeline.listeners import AnalysisListeners
 from garrison.processes import messages
 from garrison.processes.analyzer.events import AnalyzerEvents
 from garrison.processes.analyzer.ruleset import AnalyzerRuleset
@@ -49,28 +47,24 @@ class AnalyzerClient:
         home: Home,
         config: ManagerConfig,
         host_name: str,
-        board: AgentStatusTable,
+        status_table: AgentStatusTable,
         clock: Clock,
         entropy: Entropy,
         counts: EventCounts,
+        listeners: AnalysisListeners,
     ) -> None:
+        self._listeners = listeners
         self._home = home
         self._host_name = host_name
-        self._board = board
+        self._status_table = status_table
         self._task_set = TaskSet("analyzer")
         self._earlier_counts = AlertCounts()
         self._was_open = False
         self._min_level: int | None = None
-        self.events = AnalyzerEvents(clock, counts)
+        self.events = AnalyzerEvents(clock, counts, listeners.on_events)
         self.ruleset = AnalyzerRuleset(config, lambda: self._child.link, lambda: self.events.figures)
         self.opened = self.events.is_open
         self.lost_events = 0
-        self.give: Callable[[ResponseOrder], None] = lambda order: None
-        """Carries out the active responses that rules order."""
-        self.ask: Callable[[DumpRequest], None] = lambda request: None
-        """See `EventPipeline`."""
-        self.hand: Callable[[AlertBatch], None] = lambda batch: None
-        """Gets alerts while a client watches them live."""
         role = ChildRole(
             name="analyzer", module=MODULE, message_union=messages.FromAnalyzer, dies_with_hub=False
         )
@@ -110,13 +104,13 @@ class AnalyzerClient:
             case messages.EventsWritten(count=count):
                 self.events.note_written(count)
             case messages.ResponseOrdered(order=order):
-                self.give(order)
+                self._listeners.on_response(order)
             case messages.RequestResults(agent=agent, policy=policy, is_first=is_first):
-                self.ask(DumpRequest(agent, policy, is_first))
+                self._listeners.on_dump_request(DumpRequest(agent, policy, is_first))
             case messages.ChildReady():
                 self._task_set.start(self._open(), name="open")
             case messages.Alerts(batch=batch):
-                self.hand(batch)
+                self._listeners.on_alerts(batch)
             case _:
                 raise PeerError("a message that analyzers do not send")
 
@@ -126,14 +120,14 @@ class AnalyzerClient:
     async def _open(self) -> None:
         """Sends the facts about agents that alerts contain, then the events."""
         link = self._child.link
-        self.turn(self._min_level)
-        for place, status in enumerate(self._board.all()):
+        self.watch_alerts(self._min_level)
+        for place, status in enumerate(self._status_table.all()):
             if link is None:
                 return
             if status.address is not None or status.labels is not None:
                 link.send(AgentDescription(status.id, status.address, status.labels))
             if place % MAX_SENT_AT_ONCE == 0:
-                await link.room()
+                await link.wait_for_room()
         if self._child.link is link and self.events.begin():
             self._was_open = True
 
@@ -161,7 +155,7 @@ class AnalyzerClient:
         if agent.removed:
             self._child.send(messages.AgentRemoved(agent.id))
 
-    def turn(self, min_level: int | None) -> None:
+    def watch_alerts(self, min_level: int | None) -> None:
         """See `AlertTap`."""
         self._min_level = min_level
         self._child.send(messages.WatchAlerts(min_level))

@@ -33,10 +33,13 @@ NO_FIGURES = AnalyzerFigures(0, 0, 0, AlertCounts(), 0, 0, 0, 0, {}, True, True,
 class AnalyzerEvents:
     """The stream to the current analyzer, and the events that it has not written yet."""
 
-    def __init__(self, clock: Clock, counts: EventCounts) -> None:
+    def __init__(
+        self, clock: Clock, counts: EventCounts, on_events: Callable[[Sequence[Event]], None]
+    ) -> None:
+        self._on_events = on_events
         self._clock = clock
         self._counts = counts
-        self._own = 0
+        self._agentless = 0
         self._sender: EventSender | None = None
         self._next_sender: EventSender | None = None
         self._earlier_events = self._earlier_alerts = 0
@@ -54,8 +57,6 @@ class AnalyzerEvents:
         self._written = WrittenEvents()
         self.figures = NO_FIGURES
         self.is_open = asyncio.Event()
-        self.observe: Callable[[Sequence[Event]], None] = lambda events: None
-        """Sees all events before their analysis."""
 
     # -- the life of an analyzer
 
@@ -72,12 +73,12 @@ class AnalyzerEvents:
         self._sender, self._next_sender = sender, None
         self._written_before = self._counts.read(WRITTEN)
         again, self._again = self._again, []
-        for each in again:
-            self._send(each)
+        for item in again:
+            self._send(item)
         self._sent_again = sender.offered
         waiting, self._waiting = self._waiting, []
-        for each in waiting:
-            self._send(each)
+        for item in waiting:
+            self._send(item)
         self.is_open.set()
         return True
 
@@ -100,7 +101,7 @@ class AnalyzerEvents:
             taken = self._sender.offered
             written = max(self.figures.written, self._counts.read(WRITTEN) - self._written_before)
             self.note_written(written)
-            self._again = [each for end, each in self._unwritten if end > self._sent_again]
+            self._again = [item for end, item in self._unwritten if end > self._sent_again]
             self._unwritten.clear()
             self._unwritten_bytes = 0
             again = sum(map(_count, self._again))
@@ -141,7 +142,7 @@ class AnalyzerEvents:
         return self._earlier_alerts + self.figures.alerts
 
     @property
-    def unjudged(self) -> int:
+    def backlog(self) -> int:
         """Number of events that the analyzer has not analyzed yet."""
         return max(0, self._sender.offered - self.figures.received) if self._sender is not None else 0
 
@@ -151,14 +152,14 @@ class AnalyzerEvents:
         return self.figures.failed
 
     @property
-    def unfinished(self) -> int:
+    def timed_out(self) -> int:
         """See `EventPipeline`."""
         return self.figures.unfinished
 
     def offer(self, batch: Sequence[AgentEvent]) -> bool:
         """See `EventPipeline`."""
         events = [event_of(event) for event in batch]
-        self.observe(events)
+        self._on_events(events)
         for event in events:
             self._send(event)
         return self.has_room()
@@ -166,20 +167,20 @@ class AnalyzerEvents:
     def offer_batch(self, batch: bytes) -> int:
         """See `EventPipeline`. The batch is passed on unchanged."""
         events = decode_events(batch)
-        self.observe(events)
+        self._on_events(events)
         self._send(batch)
         return len(events)
 
     def offer_lines(self, sender: str, lines: Sequence[bytes]) -> bool:
         """See `EventPipeline`."""
         at, location = self._clock.now().timestamp(), sender.encode()
-        return self.offer_own([("2", location, line, at, b"") for line in lines])
+        return self.offer_agentless([("2", location, line, at, b"") for line in lines])
 
-    def offer_own(self, events: Sequence[Event]) -> bool:
+    def offer_agentless(self, events: Sequence[Event]) -> bool:
         """See `EventPipeline`."""
-        self._own += len(events)
-        self._counts.note(HUB, self._own)
-        self.observe(events)
+        self._agentless += len(events)
+        self._counts.note(HUB, self._agentless)
+        self._on_events(events)
         for event in events:
             self._send(event)
         return self.has_room()
@@ -188,22 +189,24 @@ class AnalyzerEvents:
         """See `EventPipeline`."""
         self._written.after(self.received + sum(map(_count, self._again + self._waiting)), callback)
 
-    def tell(self, agent: Agent, source: bytes, text: bytes, at: float) -> None:
+    def emit_internal_event(self, agent: Agent, source: bytes, text: bytes, at: float) -> None:
         """See `EventPipeline`."""
-        self.offer_own([("1", internal_location(agent.id, agent.name, agent.ip, source), text, at, b"")])
+        self.offer_agentless(
+            [("1", internal_location(agent.id, agent.name, agent.ip, source), text, at, b"")]
+        )
 
-    def _send(self, each: Event | bytes) -> None:
+    def _send(self, item: Event | bytes) -> None:
         """Sends an event or a batch, and keeps it until it is written."""
         sender = self._sender
         if sender is None or not sender.is_open:
-            self._waiting.append(each)
+            self._waiting.append(item)
             return
-        if isinstance(each, bytes):
-            sender.pass_on(each, count_events(each))
+        if isinstance(item, bytes):
+            sender.pass_on(item, count_events(item))
         else:
-            sender.add(each)
-        self._unwritten.append((sender.offered, each))
-        self._unwritten_bytes += _size(each)
+            sender.add(item)
+        self._unwritten.append((sender.offered, item))
+        self._unwritten_bytes += _size(item)
         while self._unwritten_bytes > MAX_UNWRITTEN_BYTES:
             self._unwritten_bytes -= _size(self._unwritten.popleft()[1])
 
@@ -211,18 +214,18 @@ class AnalyzerEvents:
         """True while the analyzer takes more events."""
         return self._sender is not None and self._sender.is_open and self._sender.has_room
 
-    async def room(self) -> None:
+    async def wait_for_room(self) -> None:
         """Returns when the analyzer takes more events."""
         while not self.has_room():
             await self.is_open.wait()
             if self._sender is not None:
-                await self._sender.room()
+                await self._sender.wait_for_room()
             await asyncio.sleep(0)
 
 
-def _count(each: Event | bytes) -> int:
-    return count_events(each) if isinstance(each, bytes) else 1
+def _count(item: Event | bytes) -> int:
+    return count_events(item) if isinstance(item, bytes) else 1
 
 
-def _size(each: Event | bytes) -> int:
-    return len(each) if isinstance(each, bytes) else len(each[1]) + len(each[2])
+def _size(item: Event | bytes) -> int:
+    return len(item) if isinstance(item, bytes) else len(item[1]) + len(item[2])

@@ -84,17 +84,20 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
             self._clock,
         )
         pipeline = EventPipeline(
-            ruleset_reloader.analyzer, self._outputs, lambda: self._clock.now().timestamp(), self._orders
-        )
-        pipeline.ask = lambda request: self.link.send(
-            messages.RequestResults(request.agent, request.policy, request.is_first)
+            ruleset_reloader.analyzer,
+            self._outputs,
+            lambda: self._clock.now().timestamp(),
+            self._orders,
+            on_dump_request=lambda request: self.link.send(
+                messages.RequestResults(request.agent, request.policy, request.is_first)
+            ),
+            on_written=self._note_written,
         )
         pipeline.recent.load(home.recent_event_ids)
-        pipeline.count_written = self._note_written
-        ruleset_reloader.swap = pipeline.swap
+        ruleset_reloader.swap = pipeline.replace_analyzer
         self._pipeline = pipeline
-        tap = self._tap = AlertTap(pipeline, self._clock, self._hand_on)
-        tap.turn(self._min_level)
+        tap = self._tap = AlertTap(pipeline, self._clock, self._send_alerts)
+        tap.watch_alerts(self._min_level)
         self._is_ready.set()
         freeze()
         stop_outputs = Stop()
@@ -115,7 +118,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
         while await pause(self._clock, FIGURES_EVERY_S, self._stop):
             self._send_state()
         await self._finish()
-        tap.turn(None)
+        tap.watch_alerts(None)
         stop_outputs.set()
         await asyncio.wait(work)
         pipeline.save_recent(home.recent_event_ids)
@@ -148,7 +151,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
                 alerts=pipeline.alerts,
                 counts=outputs.counts(),
                 failed=pipeline.failed,
-                unfinished=pipeline.unfinished,
+                unfinished=pipeline.timed_out,
                 rules=ruleset_reloader.rules,
                 pending_bytes=outputs.pending_bytes,
                 forgotten=dict(ruleset_reloader.forgotten()),
@@ -172,9 +175,9 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
         return self._pipeline.has_room()
 
     async def _room(self) -> None:
-        await self._outputs.room()
+        await self._outputs.wait_for_room()
 
-    def _hand_on(self, batch: AlertBatch) -> None:
+    def _send_alerts(self, batch: AlertBatch) -> None:
         """Sends alerts for live views. A hub that is too slow misses some, and sees the gap in their numbers."""
         if self.link.has_room:
             self.link.send(messages.Alerts(batch))
@@ -182,12 +185,12 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
     # -- messages of the hub
 
     def _address_of(self, identity: str) -> str | None:
-        found = self._agents.get(identity)
-        return found[0] if found is not None else None
+        facts = self._agents.get(identity)
+        return facts[0] if facts is not None else None
 
     def _labels_of(self, identity: str) -> str | None:
-        found = self._agents.get(identity)
-        return found[1] if found is not None else None
+        facts = self._agents.get(identity)
+        return facts[1] if facts is not None else None
 
     def _receive(self, message: Message) -> None:
         match message:
@@ -201,7 +204,7 @@ class AnalyzerProcess(HubChild[BeginAnalyzer]):
             case messages.WatchAlerts(min_level=min_level):
                 self._min_level = min_level
                 if self._tap is not None:
-                    self._tap.turn(min_level)
+                    self._tap.watch_alerts(min_level)
             case messages.TakeAllEvents():
                 if self._pipeline is not None:
                     self._outputs.accept_remaining()

@@ -9,7 +9,6 @@ import asyncio
 import logging
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from garrison.coordination.link import Bucket, ClusterLink
 from garrison.core.clock import Clock
@@ -18,9 +17,7 @@ from garrison.registry.statuses import model as statuses
 from garrison.registry.statuses.claims import MAX_HONEST_EPOCH, voided
 from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.sync import MAX_TRIES
-
-if TYPE_CHECKING:
-    from garrison.registry.statuses.store import AgentStatusTable
+from garrison.registry.statuses.table import StatusTable
 
 log = logging.getLogger(__name__)
 
@@ -31,7 +28,7 @@ MAX_MARKED_AT_ONCE = 32
 class StatusMarks:
     """The corrections of one node."""
 
-    def __init__(self, table: AgentStatusTable, link: ClusterLink, clock: Clock) -> None:
+    def __init__(self, table: StatusTable, link: ClusterLink, clock: Clock) -> None:
         self._table = table
         self._link = link
         self._clock = clock

@@ -29,6 +29,9 @@ from garrison.wire.keepalive import Keepalive
 
 State = Literal["never_connected", "pending", "active", "disconnected"]
 
+SEEN_EVERY_S = 1.0
+"""Time between two batches that tell other nodes of keepalives."""
+
 SHUTDOWN_RECEIVED = 3
 NO_KEEPALIVE = 4
 RESET_BY_MANAGER = 5

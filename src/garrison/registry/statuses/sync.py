@@ -13,7 +13,6 @@ import asyncio
 import logging
 from collections.abc import Iterable
 from itertools import islice
-from typing import TYPE_CHECKING
 
 from garrison.coordination.link import Bucket, BucketEntry, CaughtUp, ClusterLink
 from garrison.core.clock import Clock
@@ -22,17 +21,12 @@ from garrison.core.log import printable
 from garrison.core.tasks import Stop, TaskSet, follow, keep_running, pause
 from garrison.registry.statuses import model as statuses
 from garrison.registry.statuses.last_heard import Moment
-from garrison.registry.statuses.model import AgentStatus, HeardAgents
-
-if TYPE_CHECKING:
-    from garrison.registry.statuses.store import AgentStatusTable
+from garrison.registry.statuses.model import SEEN_EVERY_S, AgentStatus, HeardAgents
+from garrison.registry.statuses.table import StatusTable
 
 log = logging.getLogger(__name__)
 
 SEEN_SUBJECT = "status.seen"
-
-SEEN_EVERY_S = 1.0
-"""Time between two batches that tell other nodes of keepalives."""
 
 WRITE_EVERY_S = 0.05
 """Pause in which reports gather for one write."""
@@ -53,7 +47,7 @@ MAX_WRITTEN_AT_ONCE = 64
 class StatusSync:
     """Writes the reports of one node and follows those of the others."""
 
-    def __init__(self, table: AgentStatusTable, link: ClusterLink, clock: Clock) -> None:
+    def __init__(self, table: StatusTable, link: ClusterLink, clock: Clock) -> None:
         self._table = table
         self._link = link
         self._clock = clock

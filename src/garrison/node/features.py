@@ -1,0 +1,135 @@
+"""The parts of a node that work on its results: vulnerabilities, outputs, the history, jobs and the log test."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable
+from functools import partial
+from typing import Any
+
+from garrison.core.rpc import Document, Request
+from garrison.history.copies.service import HistoryCopies
+from garrison.history.keeper import HistoryKeeper
+from garrison.history.rehearsal.cluster_jobs import ClusterJobs
+from garrison.history.rehearsal.node_jobs import NodeJobs
+from garrison.history.rehearsal.orders import JobOrder, ProcessOrder
+from garrison.history.search.cluster_client import deletions_of, down_text
+from garrison.history.search.rpc_server import AlertSearch, SearchedNodes
+from garrison.hosts.schema import agent_number
+from garrison.node.analysis import context_of, read_ruleset
+from garrison.node.cluster_data import ClusterData
+from garrison.node.context import NodeContext
+from garrison.node.event_path import EventPath
+from garrison.outputs.service import OutputSet
+from garrison.outputs.states.ports import StateSources
+from garrison.pipeline.logtest import LogTestSessions
+from garrison.pipeline.logtest_server import LogTestServer
+from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
+from garrison.vulnerabilities.exports import state_document
+from garrison.vulnerabilities.folder_store import VulnerabilityFolder
+from garrison.vulnerabilities.rpc import FindingFilter, ListFindings
+from garrison.vulnerabilities.service import VulnerabilityService
+
+
+class Features:
+    """`run_audited` runs a command for an account, and records it in the audit log."""
+
+    def __init__(
+        self,
+        context: NodeContext,
+        data: ClusterData,
+        events: EventPath,
+        run_audited: Callable[[Request[Any], str], Awaitable[Any]],
+    ) -> None:
+        self._context = context
+        self._data = data
+        config, home, clock, entropy = context.config, context.home, context.clock, context.entropy
+        self.vulnerabilities = VulnerabilityService(
+            VulnerabilityDependencies(
+                folder=VulnerabilityFolder(home.root),
+                config=config.feeds,
+                clock=clock,
+                entropy=entropy,
+                link=data.link,
+                dispatcher=data.dispatcher,
+                shared=data.shared,
+                registry=data.registry,
+                analysis=events.analysis.pipeline,
+                is_restricted=data.is_restricted,
+                is_master=data.lease.is_held,
+                hosts_moment=lambda: events.hosts.moment,
+                run_audited=run_audited,
+            )
+        )
+        self.outputs = OutputSet(
+            home, context.node_name, context.host_name, clock, entropy, self._state_sources()
+        )
+        self.history = HistoryKeeper(home.logs, config.history, clock, self.outputs.undelivered)
+        self.history_copies = HistoryCopies(data.link, home.logs, config.history, clock)
+        self.alert_search = AlertSearch(data.link, home.logs, self._searched_nodes)
+        self.jobs = NodeJobs(self._prepare_job, clock)
+        self.logtest = self._make_logtest()
+        cluster_jobs = ClusterJobs(
+            self.jobs, data.dispatcher, clock, entropy, nodes=self._node_names, agents=data.registry.agents
+        )
+        data.dispatcher.add(self.jobs, cluster_jobs, self.history_copies, self.alert_search)
+
+    def _searched_nodes(self) -> SearchedNodes:
+        live, absent = self._data.presence.nodes(), self._data.known_nodes.absent()
+        missing = {node.name: down_text(node.name, node.history_since, node.left_at) for node in absent}
+        return SearchedNodes([node.name for node in live], missing, deletions_of(live))
+
+    def _node_names(self) -> list[str]:
+        """This node comes first, then all others, including those that are down."""
+        own, nodes = self._context.node_name, (*self._data.presence.nodes(), *self._data.known_nodes.absent())
+        return [own, *sorted({node.name for node in nodes} - {own})]
+
+    def _prepare_job(self, order: JobOrder) -> ProcessOrder:
+        context = self._context
+        return ProcessOrder(
+            order=order,
+            ruleset=read_ruleset(context.home),
+            logs=str(context.home.logs),
+            host_name=context.host_name,
+            memory_bytes=context.config.internal.garrison_detection_memory_mb << 20,
+        )
+
+    def _make_logtest(self) -> LogTestServer | None:
+        context, config = self._context, self._context.config
+        if not config.rule_test.enabled:
+            return None
+        alert_context = context_of(config, context.host_name, self._data.status_table)
+        sessions = LogTestSessions(config.rule_test, context.host_name.encode(), alert_context)
+        path, read = context.home.logtest_socket, partial(read_ruleset, context.home)
+        return LogTestServer(path, sessions, read, context.clock, context.entropy)
+
+    def _state_sources(self) -> StateSources:
+        """Return the sources of `wazuh-states-*`. Without a cluster, the host's name stands for it, as in 4.x."""
+        context, data = self._context, self._data
+
+        def agent_cells(identity: str) -> dict[str, str | None]:
+            agent, status = data.registry.agent(identity), data.status_table.get(identity)
+            return {
+                "agent_name": agent.name if agent else None,
+                "agent_version": (status.version or "").rpartition(" ")[2] if status else None,
+                "agent_host_ip": status.address if status else None,
+            }
+
+        async def revisions() -> dict[str, str] | None:
+            if not self.vulnerabilities.has_feed:
+                return None
+            return await self.vulnerabilities.revisions()
+
+        async def findings(identity: str) -> Iterable[Document]:
+            page = await self.vulnerabilities.ask(
+                ListFindings(FindingFilter(agents=[agent_number(identity)]))
+            )
+            return map(state_document, page.items)
+
+        cluster = context.config.cluster
+        return StateSources(
+            cluster=cluster.name if cluster.present and not cluster.disabled else context.host_name,
+            is_sender=lambda: context.is_ready and data.lease.is_held(),
+            agent_cells=agent_cells,
+            finding_revisions=revisions,
+            findings=findings,
+        )
