@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import re
 import shlex
+import tomllib
 from pathlib import Path
 
 import pytest
 
 from garrison.cli import main as cli
-from tests.test_layers import ORDER, SOURCE
+from tests.test_layers import SOURCE
 
 ROOT = Path(__file__).resolve().parents[1]
 PAGES = sorted([*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")])
@@ -138,12 +139,14 @@ def test_each_term_of_the_glossary_names_its_file() -> None:
     assert [term for term in terms if len(term) != 4 or not SOURCE_FILE.fullmatch(term[3])] == []
 
 
-@pytest.mark.parametrize("page", ["docs/architecture.md", "CONTRIBUTING.md"])
-def test_pages_show_the_layers(page: str) -> None:
-    layers = LAYER.findall((ROOT / page).read_text("utf-8"))
-    assert [(int(number), tuple(names.split())) for number, names in reversed(layers)] == list(
-        enumerate(ORDER)
-    )
+def test_the_architecture_page_shows_the_layers_of_the_import_contract() -> None:
+    contract = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["tool"]["importlinter"][
+        "contracts"
+    ][0]
+    shown = LAYER.findall((ROOT / "docs/architecture.md").read_text("utf-8"))
+    assert [names.split() for _, names in shown] == [
+        re.findall(r"\w+", layer) for layer in contract["layers"]
+    ]
 
 
 def test_the_architecture_page_lists_every_package() -> None:

@@ -1,56 +1,22 @@
-"""Checks the imports of the code against the layers in docs/architecture.md."""
+"""Checks the structure of the code: the import contracts of pyproject.toml, cycles, purity, and text that becomes code."""
 
 from __future__ import annotations
 
 import ast
+import re
+import subprocess
+import sys
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
+from graphlib import TopologicalSorter
 from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[1] / "src/garrison"
 
-ORDER = (
-    ("ground",),
-    ("query",),
-    ("wire", "config", "web", "ruleset"),
-    ("analysis", "fabric", "agent", "console"),
-    ("alerts", "registry", "shared", "sigma"),
-    ("history", "hosts"),
-    ("search", "rehearsal", "vulnerabilities", "channel", "enrollment"),
-    ("cluster",),
-    ("pipeline", "outputs"),
-    ("workers", "api"),
-    ("node",),
-    ("bench", "demo", "cli"),
-)
-"""The layers from the bottom up. A package may import earlier rows, but not its own row."""
-
-ALONE = {
-    "agent": {"ground", "wire", "config"},
-    "console": {"ground", "web"},
-    "sigma": {"ground", "analysis"},
-    "search": {"ground", "query", "alerts", "fabric", "history"},
-    "bench": {"ground", "wire", "config", "cluster", "agent", "hosts"},
-}
-"""Packages with fewer imports: the agent is installed alone, and the console uses only the API."""
-
-ALLOWED = {
-    package: ALONE.get(package, {below for row in ORDER[:level] for below in row})
-    for level, row in enumerate(ORDER)
-    for package in row
-}
-ALLOWED["cli"] |= {"bench", "demo"}  # the commands start both
-ALLOWED["demo"] |= {"cli"}
-
-DRIVERS = {"commands", "server", "client", "store", "sink", "load", "collect", "serve", "sync", "dispatcher"}
-DRIVING_PACKAGES = {"ground", "web", "demo", "workers"}
-LAUNCHED_DRIVERS = {"cli/agent_auth.py", "cli/control.py"}
-"""These drivers cannot be renamed, because the launchers in existing home folders call them."""
-
 IMPURE = {"socket", "asyncio", "subprocess", "ssl", "threading", "random", "secrets", "selectors", "uvloop"}
-"""A pure module must not import these. A module that needs one is a driver, and its name must show that."""
+"""A module whose docstring says "Pure" must not import these."""
 
 FORBIDDEN = {"pickle", "marshal", "shelve", "dill", "importlib", "runpy"}
 """Nothing that a peer sends becomes code (security classes T1)."""
@@ -82,7 +48,6 @@ REVIEWED = {
     "cli/agent_auth.py": "parse*2",
     "cli/agent_control.py": "__init__*2",
     "cluster/control/client.py": "_shown",
-    "node/parts.py": "__get__ build_all*2",
     "node/config_reload.py": "_changed*2 unapplied*2",
     "cluster/settings/commands.py": "_check*2",
     "cluster/network/placement.py": "_read_bundle",
@@ -100,6 +65,7 @@ class Module:
     imports: frozenset[str]
     code_calls: tuple[int, ...]
     is_loading: bool
+    is_pure: bool
     named_members: tuple[str, ...]
     """Functions that reach a member by a name that is no constant, once for each place."""
 
@@ -127,7 +93,8 @@ def read(path: Path) -> Module:
             case ast.Call(keywords=keywords) if any(each.arg == "shell" for each in keywords):
                 calls.append(node.lineno)
     members = tuple(_named_members(tree, ""))
-    return Module(frozenset(imports), tuple(calls), "import_module" in text, members)
+    is_pure = bool(re.search(r"\bPure\b", ast.get_docstring(tree) or ""))
+    return Module(frozenset(imports), tuple(calls), "import_module" in text, is_pure, members)
 
 
 def _named_members(tree: ast.AST, function: str) -> Iterator[str]:
@@ -150,34 +117,25 @@ def place(path: Path) -> str:
     return str(path.relative_to(SOURCE))
 
 
-def package_of(path: Path) -> str:
-    return path.relative_to(SOURCE).parts[0]
+def test_the_import_contracts_hold() -> None:
+    command = [Path(sys.executable).with_name("lint-imports"), "--no-cache"]
+    done = subprocess.run(command, cwd=SOURCE.parents[1], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_imports_go_down_only() -> None:
-    wrong = []
-    for path, module in modules().items():
-        package = package_of(path)
-        if package == "__init__.py":
-            continue
-        for name in module.imports:
-            parts = name.split(".")
-            if parts[0] == "garrison" and len(parts) > 1 and parts[1] not in ALLOWED[package] | {package}:
-                wrong.append(f"{place(path)} imports {name}")
-    assert not wrong, "\n".join(wrong)
+def test_no_modules_import_each_other_in_a_cycle() -> None:
+    """Imports for types and inside functions count too."""
+    names = {path: ".".join(path.relative_to(SOURCE.parent).with_suffix("").parts) for path in modules()}
+    graph = {names[path]: module.imports & set(names.values()) for path, module in modules().items()}
+    assert len(list(TopologicalSorter(graph).static_order())) == len(names)
 
 
-def test_pure_modules_touch_nothing() -> None:
-    """The name of a module with effects must end in a driver's suffix."""
-    wrong = []
-    for path, module in modules().items():
-        if package_of(path) in DRIVING_PACKAGES or path.stem.rsplit("_", 1)[-1] in DRIVERS:
-            continue
-        if place(path) in LAUNCHED_DRIVERS:
-            continue
-        if touched := {name.split(".")[0] for name in module.imports} & IMPURE:
-            wrong.append(f"{place(path)} imports {', '.join(sorted(touched))}")
-    assert not wrong, "\n".join(wrong)
+def test_modules_that_call_themselves_pure_import_nothing_with_effects() -> None:
+    pure = {place(path): module for path, module in modules().items() if module.is_pure}
+    assert len(pure) > 200
+    assert [
+        name for name, module in pure.items() if {name.split(".")[0] for name in module.imports} & IMPURE
+    ] == []
 
 
 def test_nothing_becomes_code() -> None:

@@ -15,7 +15,7 @@ from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.statuses.sync import LOST_AFTER_S
 from garrison.wire.keepalive import Keepalive
 from tests.support.clock import FakeClock
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.played import played
 
 SILENT_S = 900

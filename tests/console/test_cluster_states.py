@@ -11,7 +11,6 @@ from typing import Any
 
 import pytest
 
-from garrison.alerts.tally import AlertCounts
 from garrison.cluster.balance.plan import BalanceSettings, plan
 from garrison.cluster.balance.service import share_of
 from garrison.cluster.failover_commands import balance_of
@@ -24,6 +23,7 @@ from garrison.cluster.status.report import OutputStatus
 from garrison.console.page_table import all_page_routes
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.terms import MasterTerm
+from garrison.core.tally import AlertCounts
 from garrison.history.rehearsal.orders import RehearsalTask
 from garrison.history.rehearsal.status import failed, final_status
 from garrison.registry.model import Agent

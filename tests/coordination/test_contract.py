@@ -21,10 +21,10 @@ from garrison.core.errors import (
     WrongRevision,
 )
 from garrison.core.tasks import Stop, start
-from tests.simulation.fabric import Network, SimHub, SimLink
+from tests.simulation.coordination import Network, SimHub, SimLink
 from tests.simulation.loop import SimLoop
 from tests.support.engine import engines, linked
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.wait import until
 
 Pair = tuple[ClusterLink, ClusterLink]

@@ -12,7 +12,7 @@ from garrison.coordination.presence import REFRESH_S, Presence
 from garrison.coordination.terms import read_terms
 from garrison.core.tasks import Stop, start
 from tests.support.clock import FakeClock
-from tests.support.memory_fabric import Hub, MemoryBucket
+from tests.support.memory_coordination import Hub, MemoryBucket
 from tests.support.wait import until
 
 

@@ -11,7 +11,7 @@ from garrison.coordination.link import Bucket, BucketWrite
 from garrison.coordination.write_batcher import MANY_CALLERS, WriteBatcher
 from garrison.core.errors import ClusterUnavailable, Conflict
 from tests.support.clock import FakeClock
-from tests.support.memory_fabric import Hub, MemoryBucket
+from tests.support.memory_coordination import Hub, MemoryBucket
 from tests.support.played import played
 
 

@@ -12,7 +12,7 @@ import pytest
 from garrison.core.errors import ConfigError
 from garrison.enrollment.password_store import PasswordFile
 from tests.filesync.test_sync import Node, running
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.wait import until
 
 

@@ -34,7 +34,7 @@ from garrison.wire.health_check import (
     FRAMED_PONG,
 )
 from tests.support.clock import FakeClock, SeededEntropy
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.ports import free_port
 from tests.support.reference import ROOT
 from tests.support.wait import until

@@ -11,7 +11,7 @@ from garrison.coordination.table_id import TableCopy, decode_table_id, encode_ta
 from garrison.filesync import manifest
 from tests.filesync.test_sync import Node, at_rest, cluster, running
 from tests.support.clock import SeededEntropy
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.wait import until
 
 

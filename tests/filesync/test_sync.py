@@ -20,7 +20,7 @@ from garrison.filesync.manifest import Step
 from garrison.filesync.sync import SharedFiles
 from garrison.filesync.versions import ChangeStamp, FileVersion, encode_version
 from tests.support.clock import FakeClock, SeededEntropy
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.wait import until
 
 QUIET_S = 10.0

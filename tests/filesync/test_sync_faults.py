@@ -9,7 +9,7 @@ import pytest
 
 from garrison.core.tasks import Stop, start
 from tests.filesync.test_sync import Node, at_rest, cluster, running
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.wait import until
 
 

@@ -14,7 +14,7 @@ from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
 from garrison.wire.keepalive import Keepalive
 from tests.support.clock import FakeClock, SeededEntropy
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 
 
 def test_a_keepalive_that_says_nothing_new_moves_the_time(tmp_path: Path) -> None:

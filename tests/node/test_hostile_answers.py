@@ -22,7 +22,7 @@ from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire.keepalive import Keepalive
 from tests.support.clock import FakeClock
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.played import played
 
 NONSENSE = [

@@ -22,7 +22,7 @@ from garrison.coordination.gateway import rights
 from garrison.core.errors import PeerError, Refused
 from garrison.core.rpc import TABLE, Via, decode, encode
 from tests.support.idle_node import idle_node
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.played import played
 from tests.support.questions import dependencies, kind_named
 

@@ -51,7 +51,7 @@ def test_a_server_gets_indirect_libraries_but_none_for_development() -> None:
 
 def test_an_agent_needs_no_library_of_the_managers_package() -> None:
     modules = ", ".join(
-        f"garrison.cli.{name}" for name in ("main", "setup.init", "run.agent_serve", "control", "agent_auth")
+        f"garrison.cli.{name}" for name in ("main", "setup.init", "run.agent", "control", "agent_auth")
     )
     loaded = subprocess.check_output(
         [sys.executable, "-c", f"import sys, {modules}; print(*sys.modules)"], text=True

@@ -55,7 +55,7 @@ def test_events_that_took_too_long_are_told_once_a_minute(
         await clock.advance(61)
         pipeline.offer_lines("192.0.2.7", [LINE])
         assert "2 events took too long" in caplog.text
-        assert pipeline.unfinished == 3
+        assert pipeline.timed_out == 3
 
     asyncio.run(play())
 

@@ -10,9 +10,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.alerts.tally import AlertCounts
 from garrison.config.model import InternalOptions, ManagerConfig, RemoteConfig
 from garrison.core.errors import PeerError
+from garrison.core.tally import AlertCounts
 from garrison.history.search.live import AlertBatch
 from garrison.pipeline import event_batch
 from garrison.processes import messages as m

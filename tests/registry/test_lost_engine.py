@@ -16,7 +16,7 @@ from garrison.registry.recovery_store import write_back
 from garrison.registry.sync import TABLE_KEY
 from tests.registry.test_store import Node, order, running
 from tests.support.clock import SeededEntropy
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.wait import until
 
 

@@ -12,7 +12,7 @@ from garrison.registry.model import Agent
 from garrison.registry.recovery_store import plan_recovery, write_back
 from tests.registry.test_lost_engine import enrolled, renew
 from tests.registry.test_store import Node, order, running
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.wait import until
 
 

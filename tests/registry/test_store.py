@@ -21,7 +21,7 @@ from garrison.registry.statuses.model import AgentStatus
 from garrison.registry.store import Registry
 from garrison.wire.client_keys import decode_key_file
 from tests.support.clock import FakeClock, SeededEntropy
-from tests.support.memory_fabric import Hub, MemoryBucket
+from tests.support.memory_coordination import Hub, MemoryBucket
 from tests.support.wait import until
 
 

@@ -44,7 +44,7 @@ from garrison.node.agent_coordinator import AgentCoordinator
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.registry.store import Registry
 from tests.simulation.clocks import SimClock
-from tests.simulation.fabric import SimHub, SimLink
+from tests.simulation.coordination import SimHub, SimLink
 from tests.simulation.loop import Owner
 from tests.support.clock import SeededEntropy
 

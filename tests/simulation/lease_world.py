@@ -17,7 +17,7 @@ from datetime import UTC, datetime, timedelta
 
 from garrison.coordination.lease import HOLD_S, LEASE_S, TAKE_AFTER_S, Lease
 from garrison.core.tasks import Stop, start
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 
 STEP_S = 0.1
 RUN_S = 60.0

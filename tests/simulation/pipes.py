@@ -6,7 +6,7 @@ import asyncio
 from collections import deque
 from typing import Any
 
-from tests.simulation.fabric import Network
+from tests.simulation.coordination import Network
 from tests.simulation.loop import Owner, SimLoop
 
 RETRY_S = 0.4

@@ -6,7 +6,7 @@ import pytest
 
 from garrison.coordination import lease
 from tests.simulation.lease_world import faults_of, run
-from tests.support.memory_fabric import MemoryBucket
+from tests.support.memory_coordination import MemoryBucket
 
 SEEDS = 50
 

@@ -34,7 +34,7 @@ from tests.simulation import checks
 from tests.simulation.agents import AgentSide, ModelAgent
 from tests.simulation.checks import Ledger, Violation
 from tests.simulation.clocks import SimClock
-from tests.simulation.fabric import Network, SimHub
+from tests.simulation.coordination import Network, SimHub
 from tests.simulation.faults import FAULTS, Diagnostic
 from tests.simulation.host import NodeClasses, SimNode
 from tests.simulation.loop import Owner, SimLoop, Stuck

@@ -10,7 +10,7 @@ from garrison.coordination.gateway.server import Gateway
 from garrison.coordination.link import Answer, Bucket
 from garrison.core.rpc import TABLE, A, Request, answer_type, encode
 from garrison.core.tasks import Stop, pause
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 
 
 class GatedLink:

@@ -1,4 +1,4 @@
-"""The agent: sends a host's log lines to a manager and carries out its orders. It imports only ground, wire and config.
+"""The agent: sends a host's log lines to a manager and carries out its orders. It imports only core, wire and config.
 
 serve            the process: start, end, restart      connection/      the session with a manager, and waiting events
 config_sync      configuration that managers change    sources/         log files, commands, the systemd journal

@@ -16,8 +16,8 @@ from garrison.alerts.rotation import (
     FIREWALL_TEXT,
     OutputStream,
 )
-from garrison.alerts.tally import AlertTally
 from garrison.analysis.event import Verdict
+from garrison.core.tally import AlertTally
 
 
 class RecordBatch:

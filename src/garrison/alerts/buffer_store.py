@@ -2,10 +2,10 @@
 
     AlertSink.write ──▶ one StreamStore per output ──flush within 50 ms──▶ files ──sync each second──▶ disk
 
-`write` formats and counts a record, and never blocks. Its caller awaits `wait_for_room` between batches. While the disk is full or
-slow, records stay in memory up to a limit; then `wait_for_room` waits, and `healthy` tells the node to accept no more events.
-When the disk works again, all records are written in order. At the end of the node, unwritten records are saved in
-`queue/`, and the next start writes them first.
+`write` formats and counts a record, and never blocks. Its caller awaits `wait_for_room` between batches. While the disk
+is full or slow, records stay in memory up to a limit; then `wait_for_room` waits, and `healthy` tells the node to
+accept no more events. When the disk works again, all records are written in order. At the end of the node, unwritten
+records are saved in `queue/`, and the next start writes them first.
 """
 
 from __future__ import annotations
@@ -31,10 +31,10 @@ from garrison.alerts.rotation import (
     OutputStream,
 )
 from garrison.alerts.store import Disk, StreamStore
-from garrison.alerts.tally import AlertCounts, AlertTally
 from garrison.alerts.unwritten_store import UnwrittenStore
 from garrison.core.clock import Clock
 from garrison.core.errors import StoreError
+from garrison.core.tally import AlertCounts, AlertTally
 from garrison.core.tasks import Stop, Wakeup, every, pause
 
 log = logging.getLogger(__name__)

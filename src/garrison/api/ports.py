@@ -90,7 +90,8 @@ class ClusterPort(Protocol):
         ...
 
     async def ask(self, node: str, request: Request[A]) -> A:
-        """Return the answer of `node`, which may be this one. Errors: `Refused`, `NodeUnavailable`, `CoordinationError`."""
+        """Return the answer of `node`, which may be this one. Errors: `Refused`, `NodeUnavailable`,
+        `CoordinationError`."""
         ...
 
     async def call_all(self, nodes: Sequence[str], request: Request[A]) -> Gathered[A]:

@@ -7,7 +7,6 @@ from typing import Annotated, Any
 
 from msgspec import Meta, Struct
 
-from garrison.alerts.tally import AlertCounts
 from garrison.api.http.listing import DEFAULT_LIMIT
 from garrison.cluster.rpc.nodes import OwnStatus
 from garrison.core.rpc import (
@@ -20,6 +19,7 @@ from garrison.core.rpc import (
     rpc,
     text_limit,
 )
+from garrison.core.tally import AlertCounts
 
 WITHIN_S = 10.0
 """Time for a node's answer."""

@@ -329,7 +329,7 @@ class EngineBucket:
         Ends when the consumer is lost or silent, or at `stop`.
         """
         stream, subjects = str(self._config.name), f"{self._prefix}*"
-        ending = start(_until_lost(session, stop), name="fabric.ending")
+        ending = start(_until_lost(session, stop), name="coordination.ending")
         feed, inbox = MessageFeed(ending), session.client.new_inbox()
         consumer, subscription, paged_to = "", None, 0
         try:

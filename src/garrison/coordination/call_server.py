@@ -43,8 +43,8 @@ class CallServer:
         self._node_name = node_name
         self._clock = clock
         self._log_limit = log_limit
-        self._calls = TaskSet("fabric.calls")
-        self._requests = TaskSet("fabric.gate")
+        self._calls = TaskSet("coordination.calls")
+        self._requests = TaskSet("coordination.gate")
         self.answers: dict[str, Answer] = {}
         self.gateway: Gateway | None = None
         self.refused = 0

@@ -1,7 +1,7 @@
 """The interface of the cluster engine for the rest of the product: tables, files, subjects and calls.
 
-`client.EngineLink` implements it. The tests have an in-memory version (`tests/support/memory_fabric.py`) that passes
-the same contract tests.
+`client.EngineLink` implements it. The tests have an in-memory version (`tests/support/memory_coordination.py`) that
+passes the same contract tests.
 
 Every operation raises `ClusterUnavailable` when no engine member answers within a few seconds. A write that raised it may
 still have happened. Read the entry, or repeat the write in a form that may be repeated: `put`, or `create` and

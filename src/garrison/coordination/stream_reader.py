@@ -139,8 +139,8 @@ async def read_backlog(
 ) -> AsyncGenerator[tuple[int, Msg], None]:
     """The present messages of the stream with their sequences, in pages at the pace of the link.
 
-    A consumer that pushes would send megabytes at once, and leases would wait behind them. `ClusterUnavailable` when a message
-    is lost, and at the end or silence of `feed`.
+    A consumer that pushes would send megabytes at once, and leases would wait behind them. `ClusterUnavailable` when a
+    message is lost, and at the end or silence of `feed`.
     """
     consumer, subscription = "", None
     try:
@@ -218,7 +218,7 @@ async def end_consumer(
     # Shielded, because a cancellation often ends the watch. The request goes on until its own timeout.
     try:
         async with asyncio.timeout(END_WITHIN_S):
-            await asyncio.shield(start(forget(), name="fabric.forget"))
+            await asyncio.shield(start(forget(), name="coordination.forget"))
     except TimeoutError:
         log.debug("A watch of %s could not be ended in time", stream)
 

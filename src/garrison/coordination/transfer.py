@@ -118,8 +118,8 @@ class Transfers:
     async def run(self, transfer: Transfer, take: Take | None = None) -> None:
         """Move all chunks, and pass them to `take` in order.
 
-        Raises the errors of `move`: `ClusterUnavailable` and `NodeUnavailable` before the first byte or after a long time without
-        progress, all others at once. `CoordinationError` for chunks that do not fit the size.
+        Raises the errors of `move`: `ClusterUnavailable` and `NodeUnavailable` before the first byte or after a long
+        time without progress, all others at once. `CoordinationError` for chunks that do not fit the size.
         """
         self._running[id(transfer)] = transfer, self._clock.monotonic()
         try:

@@ -1,6 +1,6 @@
 """The clock as an argument, so that tests can replace it.
 
-Pure code takes `now` (monotonic seconds) or `at` (aware UTC) as arguments. Drivers hold a `Clock`.
+Code without effects takes `now` (monotonic seconds) or `at` (aware UTC) as arguments. Drivers hold a `Clock`.
 """
 
 from __future__ import annotations

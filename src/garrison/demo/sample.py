@@ -1,4 +1,4 @@
-"""Generates log lines of an SSH server during a password-guessing attack. Pure."""
+"""Generates log lines of an SSH server during a password-guessing attack, from a seed."""
 
 from __future__ import annotations
 

@@ -7,11 +7,13 @@ from functools import partial
 from garrison.alerts.plan import sink_plan
 from garrison.alerts.record import Context
 from garrison.alerts.sink import AlertSink
+from garrison.analysis.compile import compile_program
 from garrison.analysis.ruleset_reader import load_ruleset
 from garrison.analysis.source import Source
 from garrison.config.home import Home
 from garrison.config.model import ManagerConfig
 from garrison.config.reader import load_manager
+from garrison.core.errors import RuleError
 from garrison.node.context import NodeContext
 from garrison.pipeline.alert_context import alert_context
 from garrison.pipeline.alert_tap import AlertTap
@@ -42,7 +44,19 @@ def context_of(config: ManagerConfig, host_name: str, status_table: AgentStatusT
 
 def read_ruleset(home: Home) -> Source:
     """Return the ruleset of the current files, for tests of rules before a reload."""
-    config = load_manager(home).config
+    return _ruleset_of(home, load_manager(home).config)
+
+
+def ruleset_errors(home: Home, config: ManagerConfig) -> tuple[str, ...]:
+    """Return the errors of the ruleset that `config` names. Blocking."""
+    try:
+        compile_program(_ruleset_of(home, config))
+    except RuleError as error:
+        return tuple(str(fault) for fault in error.faults if not fault.is_warning)
+    return ()
+
+
+def _ruleset_of(home: Home, config: ManagerConfig) -> Source:
     timeframe_s = config.internal.analysisd_default_timeframe_s
     return load_ruleset(config.ruleset, config.alerts, home.root, timeframe_s=timeframe_s)
 

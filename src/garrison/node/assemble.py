@@ -40,7 +40,7 @@ from garrison.config.reader import Loaded
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.rpc import Via
-from garrison.node.analysis import read_ruleset
+from garrison.node.analysis import read_ruleset, ruleset_errors
 from garrison.node.cluster_data import ClusterData
 from garrison.node.cluster_duties import ClusterDuties
 from garrison.node.config_reload import ConfigReload
@@ -50,6 +50,7 @@ from garrison.node.features import Features
 from garrison.node.status import NodeStatus
 from garrison.node.supervised_parts import SupervisedParts
 from garrison.outputs.commands import OutputCommands
+from garrison.vulnerabilities.audit import audit_entry
 
 if TYPE_CHECKING:
     from garrison.api.backend.service import ApiPart
@@ -84,7 +85,7 @@ class Node:
             users_alarm=lambda: self.api.store.alarm() if self.api is not None else "",
         )
         deps = self._command_dependencies()
-        self.audit: AuditCommands = AuditCommands(deps, AuditLog(data.link, entropy), clock)
+        self.audit: AuditCommands = AuditCommands(deps, AuditLog(data.link, entropy), clock, [audit_entry])
         self.backup: BackupCommands = BackupCommands(deps, clock, may_write=not data.is_restricted)
         self.recovery: RecoveryCommands = RecoveryCommands(
             deps,
@@ -138,7 +139,7 @@ class Node:
             HistoryCommands(deps, self.status.history, clock),
             IdentityCommands(deps, data.restricted_nodes, data.cluster_keys, clock, entropy, first_groups),
             self.backup,
-            ConfigCommands(deps, pushed, clock),
+            ConfigCommands(deps, pushed, clock, partial(ruleset_errors, self.context.home)),
             self.audit,
             DriftCommands(deps, pushed, entropy, self.config_reload.unapplied),
             StatusCommands(deps, clock, self.status.report),

@@ -114,7 +114,8 @@ class ClusterData:
     def _make_lease(self) -> Lease:
         """A node without a cluster is its own master."""
         context, cluster = self._context, self._context.config.cluster
-        # The first master publishes its files and has the first passwords, so the operator must know which node it will be.
+        # The first master publishes its files and has the first passwords, so the operator must know which node it will
+        # be.
         gives_way = (
             self.placement.own != self.placement.members[0] and not context.home.registry_view.exists()
         )

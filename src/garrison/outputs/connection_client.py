@@ -34,7 +34,8 @@ MakeDestination = Callable[[OutputContext], Destination]
 
 
 class DestinationConnection:
-    """Makes and starts the destination when it is needed. Methods raise only `DestinationUnavailable` and `BatchRefused`."""
+    """Makes and starts the destination when it is needed. Methods raise only `DestinationUnavailable` and
+    `BatchRefused`."""
 
     def __init__(self, context: OutputContext, make: MakeDestination) -> None:
         self._context = context

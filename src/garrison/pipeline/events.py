@@ -60,8 +60,8 @@ class _IncreaseThrottle:
 class EventPipeline:
     """The analysis and outputs of one process.
 
-    `on_events` and `on_dump_request` are those of `AnalysisListeners`. `on_written` gets the total of events whose records
-    are all in files. `on_agentless` gets the total of events from syslog, the API and this node itself.
+    `on_events` and `on_dump_request` are those of `AnalysisListeners`. `on_written` gets the total of events whose
+    records are all in files. `on_agentless` gets the total of events from syslog, the API and this node itself.
     """
 
     def __init__(

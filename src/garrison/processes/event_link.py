@@ -118,7 +118,8 @@ class EventReceiver(asyncio.Protocol):
         room: Callable[[], Awaitable[None]],
         lost: Callable[[], None] = lambda: None,
     ) -> None:
-        """`take` gets one batch at a time. When it returns False, it gets the next one after `wait_for_room` has returned."""
+        """`take` gets one batch at a time. When it returns False, it gets the next one after `wait_for_room` has
+        returned."""
         self._take = take
         self._room = room
         self._lost = lost

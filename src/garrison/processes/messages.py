@@ -16,9 +16,9 @@ import msgspec
 from msgspec import Meta, Struct
 
 from garrison.alerts.response import ResponseOrder as ResponseOrder
-from garrison.alerts.tally import AlertCounts
 from garrison.config.model import EpsLimit, InternalOptions, ManagerConfig, RemoteConfig
 from garrison.core.errors import PeerError
+from garrison.core.tally import AlertCounts
 from garrison.history.search.live import AlertBatch
 from garrison.ingest.ports import AgentTraffic, IntakeReport
 from garrison.registry.model import Agent

@@ -28,7 +28,8 @@ class ImportStore:
         self._clock = clock
 
     async def carry_out(self, plan: ImportPlan, path: str) -> ImportPlan:
-        """The plan with a fault for each refused agent. `ClusterUnavailable` when the engine stays away; added agents stay."""
+        """The plan with a fault for each refused agent. `ClusterUnavailable` when the engine stays away; added agents
+        stay."""
         refused: list[Diagnostic] = []
         for first in range(0, len(plan.add), MAX_IMPORTED_AT_ONCE):
             refused += await self._add_with_retries(plan.add[first : first + MAX_IMPORTED_AT_ONCE], path)

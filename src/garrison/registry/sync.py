@@ -1,7 +1,7 @@
 """Keeps a node's table of agents equal to the engine's, and protects it from an engine that lost its data.
 
-The engine's table has an id (see `coordination.table_id`). If the id shows another history, the node keeps its own agents and
-raises an alarm until the cluster is recovered.
+The engine's table has an id (see `coordination.table_id`). If the id shows another history, the node keeps its own
+agents and raises an alarm until the cluster is recovered.
 """
 
 from __future__ import annotations

@@ -7,8 +7,8 @@ import re
 from pathlib import Path
 from typing import Any
 
-from garrison.alerts.tally import BOUNDS_S
 from garrison.api.nodes.metrics import Metric, encode_metrics, histogram
+from garrison.core.tally import BOUNDS_S
 from tests.support.api.node import api_node
 from tests.support.dashboard import asked_series, given_series, queries
 

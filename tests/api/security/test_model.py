@@ -23,7 +23,7 @@ from garrison.core.errors import ClusterDataLost, PeerError
 from garrison.core.rpc import TABLE
 from tests.support.api.node import ApiNode, api_node, settings_of
 from tests.support.clock import FakeClock
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.wait import until
 
 READ_ALL = {"actions": ["agent:read"], "resources": ["agent:id:*"], "effect": "allow"}

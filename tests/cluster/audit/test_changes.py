@@ -31,7 +31,7 @@ from garrison.coordination.dispatcher import handler
 from garrison.core.errors import PeerError, Refused
 from garrison.core.rpc import Acknowledged, answer_type, decode_request
 from tests.support.clock import FakeClock, SeededEntropy
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.questions import dependencies, filled, kind_named
 
 CHANGE = AuditEntry(at=5.5, who="ann", node="m1", kind="group added", about="web")

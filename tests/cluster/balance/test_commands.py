@@ -12,7 +12,7 @@ import pytest
 from garrison.cluster.balance.commands import BalanceCommands, move, order_move
 from garrison.cluster.rpc.failover import MAX_MOVED, MAX_REFUSED_S
 from garrison.core.errors import CoordinationError, Refused
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.questions import dependencies
 
 

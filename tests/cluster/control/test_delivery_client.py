@@ -14,7 +14,7 @@ from garrison.core.batches import batched
 from garrison.core.errors import Refused
 from garrison.core.rpc import decode, encode
 from garrison.wire import control
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 
 COUNT = 1_250
 

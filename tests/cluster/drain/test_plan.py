@@ -30,7 +30,7 @@ from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.errors import PeerError
 from garrison.core.tasks import Stop, start
 from tests.support.clock import FakeClock
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.wait import until
 
 W2 = NodeInfo(name="w2", address="", most_agents=100)

@@ -25,7 +25,7 @@ from garrison.config.settings import (
 from garrison.core.errors import PeerError
 from garrison.core.rpc import convert, encode, plain
 from tests.support.clock import SeededEntropy
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.played import played
 from tests.support.questions import dependencies
 

@@ -13,7 +13,7 @@ from garrison.cluster.rpc.configuration import CompareFile
 from garrison.config.home import Home
 from garrison.coordination.dispatcher import Dispatcher
 from garrison.core.errors import CoordinationError, Refused
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.played import played
 from tests.support.questions import dependencies
 

@@ -22,7 +22,7 @@ from tests.filesync import test_sync as files
 from tests.registry import test_store as agents
 from tests.registry.test_store import order
 from tests.support.clock import SeededEntropy
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.questions import command, dependencies
 from tests.support.wait import until
 

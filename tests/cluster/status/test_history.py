@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-from garrison.alerts.tally import AlertCounts, AlertTally
 from garrison.cluster.status.history import (
     MAX_MINUTES,
     SERIES,
@@ -19,6 +18,7 @@ from garrison.cluster.status.history import (
 )
 from garrison.core.errors import PeerError
 from garrison.core.rpc import Document, convert, plain
+from garrison.core.tally import AlertCounts, AlertTally
 
 NOON = 1_800_000_000 // 60
 

@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 
-from garrison.alerts.tally import AlertCounts
 from garrison.cluster.audit.changes import AuditEntry
 from garrison.cluster.failover_commands import FailoverCommands
 from garrison.cluster.leadership_commands import LeadershipCommands
@@ -18,8 +17,9 @@ from garrison.cluster.status.history_commands import HistoryCommands
 from garrison.coordination.dispatcher import handler
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.errors import ClusterUnavailable, Refused
+from garrison.core.tally import AlertCounts
 from tests.support.clock import FakeClock
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.played import played
 from tests.support.questions import command, dependencies
 

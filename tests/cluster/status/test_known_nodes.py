@@ -18,7 +18,7 @@ from garrison.core.errors import PeerError
 from garrison.core.rpc import encode
 from garrison.core.tasks import Stop, start
 from tests.support.clock import FakeClock
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.played import played
 
 M1, M2 = (NodeInfo(name=name, address=f"10.0.0.{name[1]}", type="master") for name in ("m1", "m2"))

@@ -17,7 +17,7 @@ from garrison.coordination.link import BucketEntry
 from garrison.core.errors import Refused
 from garrison.core.rpc import Document, encode
 from tests.support.clock import FakeClock, SeededEntropy
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.played import played
 
 SOURCE = Path(__file__).resolve().parents[3] / "src/garrison"

@@ -26,7 +26,7 @@ from garrison.core.errors import ConfigError, CoordinationError
 from garrison.core.tasks import Stop, start
 from tests.support.clock import FakeClock
 from tests.support.engine import ENDS_WITHIN_S, KEY, Member, engines, identity, linked
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.wait import until
 
 pytestmark = pytest.mark.engine

@@ -29,7 +29,7 @@ from garrison.history.rehearsal.rpc import (
 )
 from garrison.registry.model import Agent
 from tests.history.rehearsal.past import PERIOD, event, process_order, remember
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 
 AGENT = Agent(id="001", name="host-1", ip="any", key="k" * 64, groups=("web",), added_at=0.0)
 

@@ -13,11 +13,11 @@ from garrison.core.tasks import Stop, TaskSet
 from garrison.history.search.alert_stream import MAX_LISTENERS, SILENCE_LIMIT_S, AlertStream
 from garrison.history.search.live import INTEREST_TTL_S, AlertBatch
 from tests.support.clock import FakeClock
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 
 
 class Lab:
-    """Nodes on one fabric; `taps` holds the last level of each node's tap."""
+    """Nodes of one cluster; `taps` holds the last level of each node's tap."""
 
     def __init__(self) -> None:
         self.clock = FakeClock()

@@ -32,7 +32,8 @@ from garrison.core.clock import SystemClock
 from garrison.core.errors import ClusterUnavailable, Refused
 from garrison.core.rpc import decode, encode
 from garrison.core.tasks import Stop, TaskSet, start
-from tests.support.memory_fabric import Hub
+from garrison.node.analysis import ruleset_errors
+from tests.support.memory_coordination import Hub
 from tests.support.questions import command, dependencies
 from tests.support.wait import until
 
@@ -55,7 +56,7 @@ class OneNode:
         self.pushed = self.made(world)
         lease = SimpleNamespace(is_held=lambda: world.holder() == name, holder=world.holder)
         deps = dependencies(self.link, lease, home=self.home, config=load_manager(self.home).config)
-        self.commands = ConfigCommands(deps, self.pushed, world.clock)  # type: ignore[arg-type]
+        self.commands = ConfigCommands(deps, self.pushed, world.clock, partial(ruleset_errors, deps.home))  # type: ignore[arg-type]
         deps.dispatcher.add(self.commands)
         self.tool = partial(command, deps.dispatcher, who="ann")
 

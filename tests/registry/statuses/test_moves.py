@@ -17,7 +17,7 @@ from garrison.registry.statuses.model import AgentStatus, decode_status
 from garrison.registry.statuses.store import AgentStatusTable
 from garrison.wire.keepalive import Keepalive
 from tests.support.clock import FakeClock
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 
 NAMES = ("a", "b", "c")
 AGENT = "001"

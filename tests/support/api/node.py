@@ -1,4 +1,4 @@
-"""A node's API without a node: the real application and security store over the fabric in memory.
+"""A node's API without a node: the real application and security store over an engine in memory.
 
 async with api_node(tmp_path) as node:
     answer = await node.call("GET", "/security/users/me")      # as the first administrator
@@ -61,7 +61,7 @@ from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
 from tests.hosts.lab import HostLab
 from tests.support.clock import FakeClock, SeededEntropy
-from tests.support.memory_fabric import Hub
+from tests.support.memory_coordination import Hub
 from tests.support.questions import arguments_of, filled
 
 CHEAP = 4

@@ -7,7 +7,6 @@ import logging
 from collections.abc import Callable
 from contextlib import suppress
 
-from garrison.alerts.tally import AlertCounts
 from garrison.api.rpc import MetricFigures
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.rpc.nodes import OwnStatus
@@ -15,6 +14,7 @@ from garrison.cluster.status.commands import disk_space
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError
 from garrison.core.log import LevelCounter
+from garrison.core.tally import AlertCounts
 from garrison.registry.statuses.model import by_state
 
 LAG_WITHIN_S = 1.0

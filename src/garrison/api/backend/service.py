@@ -17,7 +17,6 @@ from typing import Protocol
 from msgspec import structs
 
 from garrison.agent.config_reader import detect_uname
-from garrison.alerts.tally import AlertCounts
 from garrison.analysis.source import Source, with_files
 from garrison.api.agents.index import MAX_UPDATED, AgentIndex, agent_index_of, updated_index
 from garrison.api.agents.items import AgentRow, manager_row
@@ -53,6 +52,7 @@ from garrison.core import version
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.log import OssecFormatter, add_file
+from garrison.core.tally import AlertCounts
 from garrison.core.tasks import Stop, TaskSet, every, keep_running
 from garrison.filesync.group_store import GroupStore
 from garrison.filesync.sync import SharedFiles

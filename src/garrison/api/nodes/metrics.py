@@ -18,9 +18,9 @@ from prometheus_client import Metric as Metric
 from prometheus_client import generate_latest
 from prometheus_client.core import HistogramMetricFamily
 
-from garrison.alerts.tally import BOUNDS_S
 from garrison.api.rpc import MetricFigures
 from garrison.cluster.status.report import OutputStatus
+from garrison.core.tally import BOUNDS_S
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 

@@ -9,7 +9,8 @@ another key therefore knows that the engine lost its data. It keeps its copy unt
 or adds the digest of its key to `replaces`.
 
 A node with the same key may have a newer copy than the one that filled the engine. `table` tells it so (see
-`coordination.table_id`), and it keeps its copy in the same way. A table that was never restored has its key's digest as its id.
+`coordination.table_id`), and it keeps its copy in the same way. A table that was never restored has its key's digest as
+its id.
 
 Every change is a compare-and-set of the whole document. A random mark in the document lets its author recognize the
 change when the engine's answer was lost. Each node keeps a copy on its disk (mode 0600) and uses it while the engine is

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from typing import Any
 
 from garrison.cluster.audit.changes import MAX_ABOUT, AuditEntry, Kind
 from garrison.cluster.audit.entries import entry_of
@@ -14,28 +15,39 @@ from garrison.core.clock import Clock
 from garrison.core.log import printable
 from garrison.core.rpc import A, Request
 
+Describer = Callable[[Any, Any], tuple[Kind, str] | None]
+"""Takes a command and its answer, as `entries.entry_of` does."""
+
 
 class AuditCommands:
-    """Reads and writes the journal."""
+    """Reads and writes the audit log. `describers` know the commands of features outside the cluster."""
 
-    def __init__(self, deps: CommandDependencies, journal: AuditLog, clock: Clock) -> None:
+    def __init__(
+        self,
+        deps: CommandDependencies,
+        audit_log: AuditLog,
+        clock: Clock,
+        describers: Sequence[Describer] = (),
+    ) -> None:
         self._deps = deps
-        self._journal = journal
+        self._audit_log = audit_log
         self._clock = clock
+        self._describers: Sequence[Describer] = (entry_of, *describers)
 
     @handler
     async def _changes(self, request: ListChanges) -> Sequence[AuditEntry]:
-        return await self._journal.read()
+        return await self._audit_log.read()
 
     async def note(self, kind: Kind, about: str, who: str) -> None:
         """Record a change that was not made by a command."""
-        await self._journal.note(self._change(who, kind, printable(about, 250)[:MAX_ABOUT]))
+        await self._audit_log.note(self._change(who, kind, printable(about, 250)[:MAX_ABOUT]))
 
     async def run(self, request: Request[A], who: str) -> A:
         """Return the answer to a command, and record its change under the account `who`."""
         answer = await self._deps.dispatcher.run(request, who)
-        if (entry := entry_of(request, answer)) is not None:
-            await self._journal.note(self._change(who, *entry))
+        for describe in self._describers:
+            if (entry := describe(request, answer)) is not None:
+                await self._audit_log.note(self._change(who, *entry))
         return answer
 
     def _change(self, who: str, kind: Kind, about: str) -> AuditEntry:

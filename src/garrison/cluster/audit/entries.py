@@ -42,7 +42,6 @@ from garrison.cluster.rpc.recovery import (
 )
 from garrison.core.log import printable
 from garrison.core.rpc import A, Request
-from garrison.vulnerabilities.rpc import DecisionChange, FeedImport
 
 ORDER_KINDS: dict[type[OrderToAgents], Kind] = {
     RestartAgents: "agents restarted",
@@ -54,7 +53,7 @@ ORDER_KINDS: dict[type[OrderToAgents], Kind] = {
 
 def entry_of(request: Request[A], answer: A) -> tuple[Kind, str] | None:
     """Return kind and text of the entry for a successful command; None when the command changed nothing."""
-    return _agent_entry(request, answer) or _cluster_entry(request, answer) or _vulnerability_entry(answer)
+    return _agent_entry(request, answer) or _cluster_entry(request, answer)
 
 
 def _agent_entry(request: object, answer: object) -> tuple[Kind, str] | None:
@@ -101,16 +100,6 @@ def _cluster_entry(request: object, answer: object) -> tuple[Kind, str] | None:
             return "master changed", f"{_shown(master)} after {_shown(former)}"
         case _, RebalancePreview(running=True, tolerance_percent=percent):
             return "agents rebalanced", f"to within {percent} %"
-    return None
-
-
-def _vulnerability_entry(answer: object) -> tuple[Kind, str] | None:
-    match answer:
-        case FeedImport(feed, is_new=True):
-            return "feed imported", f"{feed.summary.built:%Y-%m-%d %H:%M}, {feed.signer}"
-        case DecisionChange(added, removed) if changed := added or removed:
-            text = str(changed[0]) if len(changed) == 1 else ", ".join(each.cve for each in changed)
-            return "finding decided" if added else "decision removed", printable(text, 250)[:MAX_ABOUT]
     return None
 
 

@@ -33,7 +33,8 @@ class Renaming:
         self._moved_at: float | None = None
 
     async def step(self, former_name: str) -> bool:
-        """Return True when the cluster has nothing left under the former name, or another node has it. `CoordinationError`."""
+        """Return True when the cluster has nothing left under the former name, or another node has it.
+        `CoordinationError`."""
         now, name = self._clock.monotonic(), self._presence.node_info().name
         if not (self._presence.settled.is_set() and self._drains.settled.is_set()):
             return False

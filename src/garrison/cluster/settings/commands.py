@@ -8,13 +8,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from msgspec.structs import asdict
 
-from garrison.analysis.compile import compile_program
-from garrison.analysis.ruleset_reader import load_ruleset
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.rpc.configuration import (
     CheckConfig,
@@ -60,7 +58,6 @@ from garrison.core.errors import (
     KeyTaken,
     PeerError,
     Refused,
-    RuleError,
 )
 from garrison.core.log import ClusterAdapter, printable
 from garrison.core.rpc import SignedRequest
@@ -78,7 +75,15 @@ log = ClusterAdapter("Configuration", "Main")
 class ConfigCommands:
     """Pushes configuration on the master, and checks it on every node."""
 
-    def __init__(self, deps: CommandDependencies, pushed: PushedConfig, clock: Clock) -> None:
+    def __init__(
+        self,
+        deps: CommandDependencies,
+        pushed: PushedConfig,
+        clock: Clock,
+        ruleset_errors: Callable[[ManagerConfig], tuple[str, ...]],
+    ) -> None:
+        """`ruleset_errors` compiles the ruleset that a configuration names. It blocks."""
+        self._ruleset_errors = ruleset_errors
         self._deps = deps
         self._pushed = pushed
         self._clock = clock
@@ -310,18 +315,9 @@ class ConfigCommands:
         there, here = loaded.config, self._deps.config
         if (there.ruleset, there.alerts) == (here.ruleset, here.alerts):
             return ()
-        faults = self._compiled(there)
-        known = self._compiled(here) if faults else ()
+        faults = self._ruleset_errors(there)
+        known = self._ruleset_errors(here) if faults else ()
         return tuple(fault for fault in faults if fault not in known)
-
-    def _compiled(self, config: ManagerConfig) -> tuple[str, ...]:
-        timeframe_s = config.internal.analysisd_default_timeframe_s
-        root = self._deps.home.root
-        try:
-            compile_program(load_ruleset(config.ruleset, config.alerts, root, timeframe_s=timeframe_s))
-        except RuleError as error:
-            return tuple(str(fault) for fault in error.faults if not fault.is_warning)
-        return ()
 
     @handler
     async def _used_version(self, request: ShowUsedVersion) -> UsedVersion:

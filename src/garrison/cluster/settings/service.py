@@ -79,7 +79,8 @@ class PushedConfig:
         return PushedCopy(node=self._link.node_name, number=self._number, text=text, own=own)
 
     async def take_over(self, former_name: str) -> None:
-        """Store a version in which this node has the own text of its former name, if there is one. `CoordinationError`."""
+        """Store a version in which this node has the own text of its former name, if there is one.
+        `CoordinationError`."""
         newest, name = self.newest(), self._link.node_name
         if former_name not in newest.nodes:
             return

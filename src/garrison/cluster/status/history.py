@@ -15,9 +15,9 @@ from typing import get_args
 
 from msgspec import Struct
 
-from garrison.alerts.tally import AlertCounts, median_s
 from garrison.core.errors import PeerError
 from garrison.core.rpc import Document, convert
+from garrison.core.tally import AlertCounts, median_s
 from garrison.registry.statuses.model import State
 
 STEP_S = 60

@@ -53,7 +53,7 @@ COMMAND = python_command("garrison.history.rehearsal.job_process")
 
 @dataclass(slots=True)
 class KeptJob:
-    """A job on this node. `cluster_serve` keeps its knowledge of the other nodes in the last four members."""
+    """A job on this node. `cluster_jobs` keeps its knowledge of the other nodes in the last four members."""
 
     header: JobHeader
     began: float
@@ -189,7 +189,7 @@ class NodeJobs:
                 job.progress = replace(job.progress, state="stopped") if job.stop.is_set() else failed(reason)
 
     async def _run_process(self, job: KeptJob, order: bytes) -> int:
-        """Return the exit status of the job's process. `process_serve` describes its input and output."""
+        """Return the exit status of the job's process. `job_process` describes its input and output."""
         pipe = asyncio.subprocess.PIPE
         process = await asyncio.create_subprocess_exec(
             *COMMAND, stdin=pipe, stdout=pipe, limit=PIECE_BYTES, preexec_fn=die_with_parent(signal.SIGKILL)

@@ -1,4 +1,5 @@
-"""The process that turns JSON lines into CSV or Parquet: `python -m garrison.history.search.export_process FORMAT LOGS FOLDER`.
+"""The process that turns JSON lines into CSV or Parquet: `python -m garrison.history.search.export_process FORMAT LOGS
+FOLDER`.
 
 It reads two frames, the name of a node and its lines, and answers with one frame of the file. After the end of the
 input it sends the rest of the file and an empty frame. Parquet has its index at the end, so its parts wait in FOLDER

@@ -11,7 +11,8 @@ from garrison.outputs.destination import DestinationUnavailable
 
 
 async def load_client_tls(config: TlsConfig | None, home: Path) -> ssl.SSLContext:
-    """Return a context that verifies the server's certificate and name. Raises `DestinationUnavailable` with the faulty file."""
+    """Return a context that verifies the server's certificate and name. Raises `DestinationUnavailable` with the faulty
+    file."""
     return await asyncio.to_thread(client_tls, config or TlsConfig(), home)
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 
-from garrison.alerts.tally import AlertCounts
 from garrison.analysis.modules.assessment_results import DumpRequest
 from garrison.cluster.rpc.nodes import ProcessStatus
 from garrison.config.home import Home
@@ -12,6 +11,7 @@ from garrison.config.model import ManagerConfig
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import PeerError
+from garrison.core.tally import AlertCounts
 from garrison.core.tasks import Stop, TaskSet
 from garrison.pipeline.event_counts_store import EventCounts
 from garrison.pipeline.listeners import AnalysisListeners

@@ -13,8 +13,8 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
 
-from garrison.alerts.tally import AlertCounts
 from garrison.core.clock import Clock
+from garrison.core.tally import AlertCounts
 from garrison.ingest.ports import AgentEvent
 from garrison.pipeline.event_batch import Event, count_events, decode_events, event_of
 from garrison.pipeline.event_counts_store import HUB, WRITTEN, EventCounts

@@ -100,7 +100,8 @@ class IndexerDestination(Destination):
         return bulk.receipt_of(answer.body, len(batch))
 
     async def call(self, method: str, path: str, body: bytes, harmless: int) -> bytes | None:
-        """Return the body of the answer; None for the status `harmless`. Other failures raise `DestinationUnavailable`."""
+        """Return the body of the answer; None for the status `harmless`. Other failures raise
+        `DestinationUnavailable`."""
         assert self._http is not None
         answer = await self._http.request(method, self._host + path, body)
         if answer.status not in (200, harmless):

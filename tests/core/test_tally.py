@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.alerts.tally import BOUNDS_S, AlertCounts, AlertTally, median_s
+from garrison.core.tally import BOUNDS_S, AlertCounts, AlertTally, median_s
 
 
 def test_an_alert_waits_until_it_is_written() -> None:

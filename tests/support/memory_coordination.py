@@ -282,12 +282,12 @@ class MemoryLink:
     async def wait(self, stop: Stop) -> None:
         """Returns after the next change of anything on the hub, an expiry included, or at `stop`."""
         waiting = [
-            start(self.hub.bell.next().wait(), name="memory_fabric.bell"),
-            start(stop.wait(), name="memory_fabric.stop"),
+            start(self.hub.bell.next().wait(), name="memory_coordination.bell"),
+            start(stop.wait(), name="memory_coordination.stop"),
         ]
         if (deadline := self.hub.next_deadline()) is not None:
             pause_s = max(0.0, deadline - self.hub.clock.monotonic())
-            waiting.append(start(self.hub.clock.sleep(pause_s), name="memory_fabric.deadline"))
+            waiting.append(start(self.hub.clock.sleep(pause_s), name="memory_coordination.deadline"))
         try:
             await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
         finally:
@@ -305,8 +305,8 @@ class MemoryLink:
         if command not in there.answers:
             there.refused_calls += 1
             raise Refused(f"Unknown command: {command}")
-        asking = start(_ask(there.answers[command], data), name=f"memory_fabric.call.{command}")
-        timing = start(self.hub.clock.sleep(timeout_s), name="memory_fabric.timeout")
+        asking = start(_ask(there.answers[command], data), name=f"memory_coordination.call.{command}")
+        timing = start(self.hub.clock.sleep(timeout_s), name="memory_coordination.timeout")
         try:
             await asyncio.wait({asking, timing}, return_when=asyncio.FIRST_COMPLETED)
             if not asking.done():

@@ -1,4 +1,4 @@
-"""The cluster engine of a simulated world: the double of `tests/support/memory_fabric.py` behind a network that fails.
+"""The cluster engine of a simulated world: the double of `tests/support/memory_coordination.py` behind a network that fails.
 
 Every operation is a request that travels to the engine, is carried out there or not, and an answer that travels back or
 not; the node waits OPERATION_TIMEOUT_S for it and then raises `ClusterUnavailable`, whatever became of the request. So a write
@@ -47,7 +47,7 @@ from garrison.core.errors import (
 )
 from garrison.core.tasks import Stop
 from tests.simulation.loop import Owner, SimLoop
-from tests.support.memory_fabric import _check_size, _matches, _remove, _Table, _watched, check_together
+from tests.support.memory_coordination import _check_size, _matches, _remove, _Table, _watched, check_together
 
 T = TypeVar("T")
 STALE_READS_FOR_S = 8.0
