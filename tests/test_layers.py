@@ -39,9 +39,9 @@ BY_NAME = {
 
 REVIEWED = {
     "analysis/rules/tree.py": "_overwrite*2",
-    "api/security/model.py": "encode_security",
-    "api/security/change.py": "_dependents known remove*2 with_item",
-    "api/security/link_change.py": "link_role unlink_role*3",
+    "access/model.py": "encode_security",
+    "access/change.py": "_dependents known remove*2 with_item",
+    "access/link_change.py": "link_role unlink_role*3",
     "api/security/link_views.py": "make*3",
     "api/security/views.py": "_change_permitted item_of list_items make*2",
     "bench/load/tally.py": "from_json*2 to_json total*4",

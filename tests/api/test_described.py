@@ -12,12 +12,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from garrison.api.http import formats
-from garrison.api.http.errors import ApiError
 from garrison.api.http.openapi import description
 from garrison.api.http.parameters import LOWERED, parsed_body, parsed_query
-from garrison.api.http.query import parse
 from garrison.api.http.routes import JSON
 from garrison.api.route_table import all_routes
+from garrison.core.errors import Refused
+from garrison.query.list_filter import parse
 from garrison.query.syntax import ARRAY_LIST, DATABASE_LIST
 
 ROUTES = all_routes()
@@ -107,7 +107,7 @@ def test_bodies(route: Any) -> None:
 def test_a_query_of_the_described_form_is_wrong_with_a_number_at_most(text: str, is_database: bool) -> None:
     try:
         parse(text, DATABASE_LIST if is_database else ARRAY_LIST)
-    except ApiError as error:
+    except Refused as error:
         assert error.code in (1407, 1409)
 
 

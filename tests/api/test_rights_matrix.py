@@ -15,13 +15,13 @@ from typing import Any
 
 import pytest
 
+from garrison.access import rights_table
+from garrison.access.model import first_security
+from garrison.access.rights import Rights
 from garrison.api.http.parameters import Parameter
 from garrison.api.http.routes import JSON, Route
 from garrison.api.route_table import all_routes
 from garrison.api.ruleset.store import RulesetFiles
-from garrison.api.security import rights_table
-from garrison.api.security.model import first_security
-from garrison.api.security.rights import Rights
 from garrison.config.model import FolderConfig, RulesetConfig
 from tests.api.lab import answer_plainly, furnish
 from tests.support.api.node import ApiNode, api_node

@@ -12,12 +12,12 @@ from urllib.parse import quote
 
 import pytest
 
+from garrison.access import rights_table
 from garrison.api.http.codes import CODES, REMEDIATIONS
 from garrison.api.http.openapi import description, operation_id, statuses
 from garrison.api.http.parameters import Parameter
 from garrison.api.http.routes import JSON, Route
 from garrison.api.route_table import all_routes
-from garrison.api.security import rights_table
 from tests.api.lab import answer_plainly, furnish
 from tests.api.test_rights_matrix import is_denied
 from tests.support.api.node import ApiNode, api_node

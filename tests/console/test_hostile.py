@@ -11,7 +11,7 @@ from urllib.parse import quote
 
 import pytest
 
-from garrison.api.security import passwords
+from garrison.access import passwords
 from garrison.console.application import Response
 from garrison.console.page_table import all_page_routes
 from garrison.console.visit import digest

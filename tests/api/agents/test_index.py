@@ -24,9 +24,9 @@ from garrison.api.agents.items import (
     members_of,
     read,
 )
-from garrison.api.http import query
 from garrison.api.http.formats import moment
 from garrison.api.http.listing import ListOptions, dotted, list_page
+from garrison.query import list_filter
 from garrison.query.checks import FieldKind
 from garrison.query.evaluator import item_test
 from garrison.query.syntax import DATABASE_LIST
@@ -133,15 +133,17 @@ def test_a_sorted_list_has_everybody_in_order(rows: IndexRows, name: str, is_dow
 
 @given(ROWS, st.sampled_from(["=", "!=", "<", ">"]), st.sampled_from(["0", "000", "3", "004", "99", "x"]))
 def test_a_comparison_of_ids_is_a_cut(rows: IndexRows, op: str, value: str) -> None:
-    node = query.parse(f"id{op}{value}", DATABASE_LIST)
-    test = item_test(node, query.checks_for(FIELDS, DATABASE_LIST, AT), SHAPE.get)
+    node = list_filter.parse(f"id{op}{value}", DATABASE_LIST)
+    test = item_test(node, list_filter.checks_for(FIELDS, DATABASE_LIST, AT), SHAPE.get)
     assert ids(rows, q=f"id{op}{value}") == [row.agent.id for row in rows if test(row)]
 
 
 @given(ROWS, st.sampled_from(["status=active", "group=web", "group!=web", "version=null", "lastKeepAlive>1d",
                               "name~WEB", "os.name!=web", "version>4.9", "status=active,name=web"]))  # fmt: skip
 def test_a_clause_holds_for_each_by_itself(rows: IndexRows, text: str) -> None:
-    test = item_test(query.parse(text, DATABASE_LIST), query.checks_for(FIELDS, DATABASE_LIST, AT), SHAPE.get)
+    test = item_test(
+        list_filter.parse(text, DATABASE_LIST), list_filter.checks_for(FIELDS, DATABASE_LIST, AT), SHAPE.get
+    )
     assert ids(rows, q=text) == [row.agent.id for row in rows if test(row)]
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from garrison.api.hosts.kinds import KINDS
 from garrison.api.hosts.stock_routes import stock_host_routes
 from garrison.hosts import tables
+from garrison.hosts.queries.kinds import KINDS
 from garrison.query.syntax import MAX_DEPTH
 from tests.api.hosts.lab import HostApi, day, host_api
 from tests.api.test_nodes import failed

@@ -13,11 +13,11 @@ import pytest
 
 from garrison.api.backend import host_states
 from garrison.api.hosts import changes_reader, pages
-from garrison.api.hosts import rows as rows_load
-from garrison.api.hosts.kinds import KINDS
-from garrison.api.hosts.match import VersionBound
 from garrison.api.hosts.views import LASTING
 from garrison.core.tasks import start
+from garrison.hosts.queries import rows as rows_load
+from garrison.hosts.queries.kinds import KINDS
+from garrison.hosts.queries.match import VersionBound
 from garrison.hosts.reader import HostReader
 from garrison.hosts.schema import SUSPECT, agent_number, moment_of
 from garrison.hosts.tables import FILES, NETWORK_ADDRESS, PACKAGES, PORTS, TABLES

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from garrison.api.http.errors import ApiError
 from garrison.api.http.listing import ListOptions, ListPage, list_page, shape_of
+from garrison.core.errors import Refused
 
 AT = datetime(2026, 3, 10, tzinfo=UTC)
 ROWS: list[dict[str, Any]] = [
@@ -61,10 +62,10 @@ def test_selecting() -> None:
     ("options", "code"), [({"sort": "age"}, 1403), ({"select": ("age",)}, 1724), ({"q": "age=3"}, 1408)]
 )
 def test_unknown_fields(options: dict[str, Any], code: int) -> None:
-    with pytest.raises(ApiError) as error:
+    with pytest.raises((ApiError, Refused)) as error:
         page(**options)
     assert error.value.code == code
-    with pytest.raises(ApiError):
+    with pytest.raises((ApiError, Refused)):
         list_page([], ListOptions(**options), SHAPE, AT)
 
 

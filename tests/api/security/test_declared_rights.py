@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from garrison.api.http.errors import ApiError
+from garrison.access.model import User
+from garrison.access.rights import Policy, Rights
+from garrison.access.rights_table import ACTIONS, NONE
 from garrison.api.http.routes import Call, Route
 from garrison.api.route_table import all_routes
 from garrison.api.security.accounts import Caller
 from garrison.api.security.declared_rights import UNKNOWN_NODE, answering_node, require_declared_rights
-from garrison.api.security.model import User
-from garrison.api.security.rights import Policy, Rights
-from garrison.api.security.rights_table import ACTIONS, NONE
+from garrison.core.errors import Refused
 from tests.api.lab import furnish
 from tests.support.api.node import api_node
 
@@ -52,7 +52,7 @@ def test_every_route_with_a_named_thing_refuses_a_right_on_another_one(tmp_path:
                     almost = [each for each in others if each.actions != (action,)]
                     if kinds != NONE:
                         almost.append(allow(action, *(f"{kind}:777" for kind in kinds)))
-                    with pytest.raises(ApiError) as error:
+                    with pytest.raises(Refused) as error:
                         require_declared_rights(call_of(route, *almost), api, route)
                     assert error.value.code == 4000, route.path
                     require_declared_rights(call_of(route, *others), api, route)

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.api.http import query as api_query
 from garrison.console.agents.filter import NAMES, filter_of
 from garrison.console.visit import FormFields
+from garrison.query import list_filter as api_query
 from garrison.query.syntax import DATABASE_LIST, clauses
 
 

@@ -8,8 +8,8 @@ from contextlib import asynccontextmanager
 from html import unescape
 from pathlib import Path
 
-from garrison.api.hosts import kinds
 from garrison.console.pages.hosts.kinds import KINDS
+from garrison.hosts.queries import kinds
 from garrison.hosts.tables import SCA_CHECKS
 from tests.api.hosts.lab import fill
 from tests.api.lab import furnish

@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 from garrison import agent, ruleset
-from garrison.api.security.rights_table import ACTIONS
+from garrison.access.rights_table import ACTIONS
 from garrison.cluster.audit.changes import Kind
 from garrison.cluster.status import health
 from garrison.console.alerts.rows import with_translations

@@ -19,6 +19,8 @@ from typing import Any
 from unittest.mock import patch
 from urllib.parse import urlencode
 
+from garrison.access import passwords
+from garrison.access.store import SecurityStore
 from garrison.api.agents.index import AgentIndex, agent_index_of
 from garrison.api.agents.items import AgentRow, manager_row
 from garrison.api.backend.host_states import ThreadedHostStates
@@ -32,9 +34,7 @@ from garrison.api.http.settings import ApiSettings, read_settings
 from garrison.api.ports import Api
 from garrison.api.route_table import all_routes
 from garrison.api.ruleset.store import RulesetFiles
-from garrison.api.security import passwords
 from garrison.api.security.accounts import Accounts
-from garrison.api.security.store import SecurityStore
 from garrison.config.home import Home
 from garrison.config.model import RulesetConfig
 from garrison.coordination.dispatcher import Gathered, gather_answers
@@ -379,7 +379,15 @@ async def api_node(
     settings = settings or settings_of(access={"max_request_per_minute": 0})
     words: dict[str, str] = {}
     entropy = SeededEntropy(sum(name.encode()))
-    store = SecurityStore(hub.link(name), folder, settings, clock, entropy, lambda: is_master, words.update)
+    store = SecurityStore(
+        hub.link(name),
+        folder,
+        settings.security,
+        clock,
+        entropy,
+        lambda: is_master,
+        words.update,
+    )
     groups, cluster = PlayedGroups(), PlayedCluster(name=name)
     agents = PlayedAgents(manager_row(cluster.host_name, name))
     alerts, stream = PlayedAlerts(logs=folder), AlertStream(hub.link(name), clock, lambda min_level: None)

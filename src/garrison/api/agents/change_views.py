@@ -6,20 +6,21 @@ import ipaddress
 from collections.abc import Callable
 from typing import Any
 
+from garrison.access.rights import Facts
 from garrison.api.agents import filters, items
 from garrison.api.agents.bulk_changes import change_each, recorded
 from garrison.api.agents.items import AgentRow
 from garrison.api.agents.views import facts_of, find_row, key_text, selected
-from garrison.api.http import envelope, query
+from garrison.api.http import envelope
 from garrison.api.http.codes import REGISTRY_CODES
 from garrison.api.http.envelope import Failures, result_texts
 from garrison.api.http.errors import failure, malformed
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.api.security.rights import Facts
 from garrison.cluster.rpc.agents import AddAgent, RemoveAgent
 from garrison.cluster.rpc.groups import AssignGroup, UnassignGroup
 from garrison.core.errors import Refused
+from garrison.query import list_filter
 from garrison.query.evaluator import item_test
 from garrison.query.syntax import DATABASE_LIST
 
@@ -114,8 +115,8 @@ def _conditions(call: Call) -> Callable[[AgentRow], bool] | None:
     is_wanted = filters.row_filter(call.values, call.at)
     if not call["q"]:
         return is_wanted
-    check_of = query.checks_for(items.FIELDS, DATABASE_LIST, call.at)
-    test = item_test(query.parse(call["q"], DATABASE_LIST), check_of, items.SHAPE.get)
+    check_of = list_filter.checks_for(items.FIELDS, DATABASE_LIST, call.at)
+    test = item_test(list_filter.parse(call["q"], DATABASE_LIST), check_of, items.SHAPE.get)
     return lambda row: (is_wanted is None or is_wanted(row)) and test(row)
 
 

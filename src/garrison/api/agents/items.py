@@ -10,11 +10,11 @@ from collections.abc import Callable, Iterable, Mapping
 from operator import attrgetter
 from typing import Any, NamedTuple
 
+from garrison.access.rights import Facts
 from garrison.api.http import formats
 from garrison.api.http.envelope import without_nulls
 from garrison.api.http.formats import moment
 from garrison.api.http.listing import ListShape, ValueCache
-from garrison.api.security.rights import Facts
 from garrison.cluster.rpc.agents import ReplaceAfter
 from garrison.core import version
 from garrison.query.checks import FieldKind

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Any
 
+from garrison.access.rights import Facts
 from garrison.api.agents import filters, items
 from garrison.api.agents.group_items import group_item
 from garrison.api.agents.index import IndexRows
@@ -18,7 +19,6 @@ from garrison.api.http.listing import list_page, matching, shape_of
 from garrison.api.http.parameters import list_options
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.api.security.rights import Facts
 from garrison.core import version
 
 Answer = dict[str, Any]

@@ -21,6 +21,7 @@ from garrison.api.http.errors import ApiError
 from garrison.api.http.routes import Call
 from garrison.api.ports import AlertListener, Api
 from garrison.api.security.accounts import Caller
+from garrison.core.errors import Refused
 from garrison.history.search.live import LiveAlert
 from garrison.history.search.match import Test, agent_of, matcher
 
@@ -106,7 +107,7 @@ class _Events:
         self._readable.clear()
         try:
             self._caller = await self._api.accounts.caller(self._call.token)
-        except ApiError:
+        except (ApiError, Refused):
             return False
         return self._caller.rights.allows_any("agent:read")
 

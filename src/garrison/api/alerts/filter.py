@@ -6,11 +6,12 @@ import ipaddress
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from garrison.api.http import formats, query
+from garrison.api.http import formats
 from garrison.api.http.errors import failure
 from garrison.api.http.parameters import Parameter, Values
 from garrison.history.search.messages import MAX_DEPTH, MAX_FIELDS, AlertFilter, is_deeper
 from garrison.history.segments import Kind
+from garrison.query import list_filter
 from garrison.query.checks import parse_record_query
 from garrison.query.syntax import FIELD, SEARCH, Condition
 
@@ -95,7 +96,7 @@ def moment_of(text: str, name: str, at: datetime) -> float:
 
 def condition_of(text: str) -> Condition | None:
     """The conditions of a query with parentheses; it may name any member of an alert."""
-    with query.numbered_errors(SEARCH):
+    with list_filter.numbered_errors(SEARCH):
         condition = parse_record_query(text) if text else None
     if is_deeper(condition, MAX_DEPTH):
         raise failure(1407, f"the query has more than {MAX_DEPTH} levels of conditions")

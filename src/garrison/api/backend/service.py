@@ -16,6 +16,7 @@ from typing import Protocol
 
 from msgspec import structs
 
+from garrison.access.store import SecurityStore
 from garrison.agent.config_reader import detect_uname
 from garrison.analysis.source import Source, with_files
 from garrison.api.agents.index import MAX_UPDATED, AgentIndex, agent_index_of, updated_index
@@ -42,7 +43,6 @@ from garrison.api.ports import Api
 from garrison.api.route_table import all_routes
 from garrison.api.ruleset.store import RulesetFiles
 from garrison.api.security.accounts import Accounts
-from garrison.api.security.store import SecurityStore
 from garrison.cluster.audit.commands import AuditCommands
 from garrison.cluster.commands import CommandDependencies
 from garrison.cluster.rpc.nodes import OwnStatus, ReloadOutcome
@@ -186,7 +186,13 @@ class ApiPart:
         self._task_set = TaskSet("api")
         self.settings = load_settings(root)
         self.store = SecurityStore(
-            parts.link, root, self.settings, clock, entropy, parts.lease.is_held, _show_first_passwords
+            parts.link,
+            root,
+            self.settings.security,
+            clock,
+            entropy,
+            parts.lease.is_held,
+            _show_first_passwords,
         )
         shared = AnswerDependencies(
             home=parts.home,

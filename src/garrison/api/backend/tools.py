@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from typing import Any
 
+from garrison.access.model import User
+from garrison.access.rights import Rights
 from garrison.api.http.application import Application
 from garrison.api.http.request import RequestHead
 from garrison.api.http.routes import JSON, RESULT
 from garrison.api.security.accounts import Caller
-from garrison.api.security.model import User
-from garrison.api.security.rights import Rights
 from garrison.cluster.control.client import CallApi
 from garrison.coordination.dispatcher import handler
 from garrison.core.errors import Refused

@@ -6,15 +6,16 @@ from collections.abc import Sequence
 
 from garrison.api.agents.views import selected
 from garrison.api.alerts import filter as alert_filter
-from garrison.api.hosts.kinds import AGENT, HostKind
-from garrison.api.hosts.selection import RowSelection
-from garrison.api.http import formats, query
+from garrison.api.http import formats
 from garrison.api.http.envelope import Failures
 from garrison.api.http.errors import failure
 from garrison.api.http.parameters import Parameter
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
+from garrison.hosts.queries.kinds import AGENT, HostKind
+from garrison.hosts.queries.selection import RowSelection
 from garrison.hosts.schema import SECOND, agent_number, agent_text
+from garrison.query import list_filter
 from garrison.query.syntax import SEARCH, Dialect
 
 _TIME = formats.form("moment", f"now|{alert_filter.MOMENT.pattern.pattern}", alert_filter.MOMENT.maximum)
@@ -66,7 +67,7 @@ def selection_of(
     Errors 1407 to 1409, 1412."""
     selection = RowSelection(kind, agents, as_of or moment_in(call, "as_of"))
     if text := call.values.get("q"):
-        selection.require(query.parse(text, dialect), call.at, dialect)
+        selection.require(list_filter.parse(text, dialect), call.at, dialect)
     if text := call.values.get("search"):
         selection.require_text(text, (each for each in kind.fields.values() if each is not AGENT))
     return selection

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from garrison.api.hosts.changes import RowVersion, differences, timeline
-from garrison.api.hosts.kinds import SINCE, HostKind, is_shared
 from garrison.api.hosts.past import HostState
-from garrison.api.hosts.rows import RowSpan, SelectedRows, item_of, item_sql, require_retained, valid_at
-from garrison.api.hosts.selection import RowSelection
 from garrison.api.http import formats
 from garrison.api.http.errors import failure
 from garrison.core.rpc import Document
+from garrison.hosts.queries.changes import RowVersion, differences, timeline
+from garrison.hosts.queries.kinds import SINCE, HostKind, is_shared
+from garrison.hosts.queries.rows import RowSpan, SelectedRows, item_of, item_sql, require_retained, valid_at
+from garrison.hosts.queries.selection import RowSelection
 from garrison.hosts.reader import HostReader
 from garrison.hosts.schema import SECOND
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from garrison.api.hosts.kinds import HostField, HostKind, is_shared, time_field
-from garrison.api.hosts.rows import RowSpan, SelectedRows, item_of, item_sql
 from garrison.api.http.errors import failure
 from garrison.api.http.listing import MAX_OFFSET, ListOptions, ListPage, check_select, sort_fields
+from garrison.hosts.queries.kinds import HostField, HostKind, is_shared, time_field
+from garrison.hosts.queries.rows import RowSpan, SelectedRows, item_of, item_sql
 from garrison.hosts.tables import FILES, FIM_TABLES
 
 MAX_COUNTED_ROWS = 300_000

@@ -9,11 +9,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from garrison.api.agents.items import NEVER, AgentRow
-from garrison.api.hosts.kinds import INVENTORY_READ, HostKind
 from garrison.api.http import formats
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.core.rpc import Document
+from garrison.hosts.queries.kinds import INVENTORY_READ, HostKind
 from garrison.hosts.reader import HostReader
 from garrison.hosts.schema import END_OF_TIME, SECOND, agent_number
 

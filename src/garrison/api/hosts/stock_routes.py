@@ -11,13 +11,13 @@ from functools import partial
 from garrison.api.agents.command_views import scan
 from garrison.api.agents.routes import AGENT, AGENTS, AGENTS_OR_ALL
 from garrison.api.alerts.filter import TEXT
-from garrison.api.hosts import kinds
 from garrison.api.hosts.arguments import AS_OF, time_parameter
-from garrison.api.hosts.kinds import KINDS, HostField, HostKind
 from garrison.api.hosts.stock_views import HASHES, StockList, clear, last_scan, list_rows
 from garrison.api.http import formats
 from garrison.api.http.parameters import Parameter, flag, listing
 from garrison.api.http.routes import Route, route
+from garrison.hosts.queries import kinds
+from garrison.hosts.queries.kinds import KINDS, HostField, HostKind
 from garrison.hosts.schema import CHECKSUM
 from garrison.query.checks import FieldKind
 

@@ -11,9 +11,7 @@ import msgspec
 
 from garrison.api.agents.views import Answer, required_row, selected
 from garrison.api.hosts.arguments import readable_agents, selection_of, start_in
-from garrison.api.hosts.kinds import HostKind
 from garrison.api.hosts.pages import changed_span, row_page, with_changes
-from garrison.api.hosts.rows import SelectedRows, require_retained
 from garrison.api.http import envelope
 from garrison.api.http.envelope import Failures, result_texts
 from garrison.api.http.errors import failure
@@ -22,6 +20,8 @@ from garrison.api.http.parameters import Parameter, list_options
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
 from garrison.core.rpc import Document
+from garrison.hosts.queries.kinds import HostKind
+from garrison.hosts.queries.rows import SelectedRows, require_retained
 from garrison.hosts.reader import HostReader
 from garrison.hosts.schema import agent_number, agent_text, time_of
 from garrison.query.checks import version_of

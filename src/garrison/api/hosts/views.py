@@ -12,7 +12,6 @@ from garrison.api.agents.items import NEVER, AgentRow
 from garrison.api.agents.routes import AGENT, AGENTS
 from garrison.api.agents.views import Answer, required_row
 from garrison.api.alerts.filter import QUERY, TEXT
-from garrison.api.hosts import kinds
 from garrison.api.hosts.arguments import (
     AS_OF,
     identity_of,
@@ -29,11 +28,8 @@ from garrison.api.hosts.changes_reader import (
     host_differences,
     time_differences,
 )
-from garrison.api.hosts.kinds import INVENTORY_READ, KINDS, SINCE, HostKind
 from garrison.api.hosts.pages import row_page, value_page
 from garrison.api.hosts.past import HostPast, HostState
-from garrison.api.hosts.rows import SelectedRows, apply_match, require_retained
-from garrison.api.hosts.selection import RowSelection
 from garrison.api.http import envelope, formats
 from garrison.api.http.envelope import Failures, result_texts
 from garrison.api.http.errors import failure
@@ -42,6 +38,10 @@ from garrison.api.http.parameters import LIMIT, OFFSET, SEARCH, Parameter, list_
 from garrison.api.http.routes import Call, Route, route
 from garrison.api.ports import Api
 from garrison.core.rpc import Document
+from garrison.hosts.queries import kinds
+from garrison.hosts.queries.kinds import INVENTORY_READ, KINDS, SINCE, HostKind
+from garrison.hosts.queries.rows import SelectedRows, apply_match, require_retained
+from garrison.hosts.queries.selection import RowSelection
 from garrison.hosts.reader import HostReader
 from garrison.hosts.schema import END_OF_TIME, SECOND, moment_of
 

@@ -13,6 +13,9 @@ from bisect import bisect_left
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from garrison.access.context import is_context
+from garrison.access.model import User
+from garrison.access.rights import Policy, Rights
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply
 from garrison.api.http.errors import ApiError, failure, malformed, translated
@@ -31,10 +34,7 @@ from garrison.api.nodes import metrics
 from garrison.api.ports import Api
 from garrison.api.rpc import ShowMetrics
 from garrison.api.security.accounts import Caller
-from garrison.api.security.context import is_context
 from garrison.api.security.declared_rights import answering_node, require_declared_rights
-from garrison.api.security.model import User
-from garrison.api.security.rights import Policy, Rights
 from garrison.core.errors import GarrisonError
 from garrison.core.limits.rate import WindowLimit
 from garrison.filesync.precondition import wanted_by

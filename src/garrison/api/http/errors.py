@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from garrison.access.model import TooManyItems
 from garrison.api.http.codes import CODES, REGISTRY_CODES, REMEDIATIONS, TITLES
 from garrison.core.errors import (
     ClusterDataLost,
@@ -80,6 +81,8 @@ def translated(error: GarrisonError) -> ApiError:
     """The API error that a caller receives for an error of the product."""
     if isinstance(error, ApiError):
         return error
+    if isinstance(error, TooManyItems):
+        return failure(error.code, error.message, status=400)
     if isinstance(error, Refused):
         code = REGISTRY_CODES.get(error.code, error.code)
         if code == BUSY:

@@ -17,11 +17,11 @@ from itertools import compress
 from operator import not_
 from typing import Any, Generic, TypeVar
 
-from garrison.api.http import query
 from garrison.api.http.errors import failure
-from garrison.api.http.query import Fields
+from garrison.query import list_filter
 from garrison.query.checks import FieldKind, number_of, version_of
 from garrison.query.evaluator import item_test, value_test
+from garrison.query.list_filter import Fields
 from garrison.query.syntax import ARRAY_LIST, DATABASE_LIST, AndCondition, Clause, Condition, Dialect
 
 T = TypeVar("T")
@@ -178,7 +178,7 @@ def list_page(items: Sequence[T], options: ListOptions, shape: ListShape[T], at:
 def matching(items: Sequence[T], options: ListOptions, shape: ListShape[T], at: datetime) -> Sequence[T]:
     """The items that match `q` and `search`."""
     if options.q:
-        node = query.parse(options.q, shape.dialect)
+        node = list_filter.parse(options.q, shape.dialect)
         for part in node.parts if isinstance(node, AndCondition) else (node,):
             items = _passing(items, part, shape, at)
     if options.search:
@@ -190,7 +190,7 @@ def _passing(items: Sequence[T], node: Condition, shape: ListShape[T], at: datet
     """The items that match the node of the query."""
     if (found := _rows_by_number(items, node, shape)) is not None:
         return found
-    check_of = query.checks_for(shape.fields, shape.dialect, at)
+    check_of = list_filter.checks_for(shape.fields, shape.dialect, at)
     if isinstance(node, Clause):
         return where(items, node.field, value_test(check_of(node)), shape)
     return picked(items, map(item_test(node, check_of, shape.get), items))

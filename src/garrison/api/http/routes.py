@@ -8,11 +8,11 @@ from datetime import datetime
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
+from garrison.access.rights import Rights
 from garrison.api.http.envelope import ApiReply
 from garrison.api.http.parameters import PRETTY, WAIT, BodyMember, Parameter, Values
 from garrison.api.ports import Api
 from garrison.api.security.accounts import Caller
-from garrison.api.security.rights import Rights
 
 JSON, OCTETS, XML = "application/json", "application/octet-stream", "application/xml"
 TEXT = "text/plain"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from garrison.access.rights import Facts
 from garrison.api.agents.command_views import require_known_configuration
 from garrison.api.http import envelope
 from garrison.api.http.envelope import ApiReply, Failures, file_reply, result_texts
@@ -22,7 +23,6 @@ from garrison.api.rpc import (
     ShowLiveConfiguration,
     ShowReadiness,
 )
-from garrison.api.security.rights import Facts
 from garrison.config.protected import refused_commands
 from garrison.config.xml import decode_xml
 from garrison.core import version

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from garrison.access.rights import DENIED
 from garrison.api.alerts.filter import MOMENT, moment_of
 from garrison.api.http import envelope, formats
 from garrison.api.http.errors import failure
@@ -115,6 +116,8 @@ async def _start(make_task: Callable[[Call], JobTask], since: str, call: Call, a
         )
         pieces = await api.thread_pool(lambda: pieces_of(request))
     except (ValueError, RuleError, Refused) as error:
+        if isinstance(error, Refused) and error.code == DENIED:
+            raise
         raise failure(1307, str(error).partition("\n")[0]) from error
     for piece in pieces:
         await _ask(call, api, SendRequestChunk(piece))

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from garrison.access.rights import Facts
 from garrison.api.http import envelope
 from garrison.api.http.envelope import Failures, result_texts
 from garrison.api.http.listing import ListShape, list_page, shape_of
@@ -15,7 +16,6 @@ from garrison.api.ports import Api
 from garrison.api.ruleset import items
 from garrison.api.ruleset.items import Item
 from garrison.api.ruleset.store import Kind
-from garrison.api.security.rights import Facts
 
 Answer = dict[str, Any]
 

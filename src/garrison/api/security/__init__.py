@@ -1,1 +1,1 @@
-"""Users, roles, policies and tokens of the API."""
+"""Operations on users, roles, policies and tokens, and the check of each caller."""

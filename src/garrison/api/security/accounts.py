@@ -14,13 +14,13 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
+from garrison.access import context, passwords
+from garrison.access.model import User
+from garrison.access.rights import Rights
+from garrison.access.store import SecurityStore
+from garrison.access.token import TokenClaims
 from garrison.api.http.errors import ApiError, failure
 from garrison.api.http.settings import ApiSettings
-from garrison.api.security import context, passwords
-from garrison.api.security.model import User
-from garrison.api.security.rights import Rights
-from garrison.api.security.store import SecurityStore
-from garrison.api.security.token import TokenClaims
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import PeerError

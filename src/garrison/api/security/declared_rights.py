@@ -9,10 +9,10 @@ an action on other resources          passes: the operation leaves out resources
 
 from __future__ import annotations
 
+from garrison.access.rights_table import ACTIONS, NONE
 from garrison.api.agents.views import facts_of
 from garrison.api.http.routes import Call, Route
 from garrison.api.ports import Api
-from garrison.api.security.rights_table import ACTIONS, NONE
 
 OWN = "/x/"
 """Prefix of our own operations. Their answers cannot express "nothing visible", so the right is needed at once."""

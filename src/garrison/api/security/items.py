@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from garrison.api.security.model import Security, SecurityRole, SecurityRule, User
-from garrison.api.security.rights import Policy
+from garrison.access.model import Security, SecurityRole, SecurityRule, User
+from garrison.access.rights import Policy
 
 
 def user_item(user: User) -> dict[str, Any]:

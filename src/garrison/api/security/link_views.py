@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, Literal
 
+from garrison.access import change as security_change
+from garrison.access import link_change
+from garrison.access.change import Kind, is_reserved
+from garrison.access.model import (
+    Security,
+)
 from garrison.api.http import envelope
 from garrison.api.http.envelope import Failures, result_texts
 from garrison.api.http.errors import failure
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.api.security import change as security_change
-from garrison.api.security import link_change
-from garrison.api.security.change import Kind, is_reserved
-from garrison.api.security.model import (
-    Security,
-)
 from garrison.api.security.views import ITEMS, Answer, facts_for, ids_name, item_of
 
 Link = Callable[[Security, int, Sequence[int], Failures], tuple[Security, int]]

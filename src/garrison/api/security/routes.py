@@ -6,14 +6,14 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Any, Literal
 
+from garrison.access.change import Kind
+from garrison.access.model import MAX_TOKEN_S, MIN_TOKEN_S
 from garrison.api.http import formats
 from garrison.api.http.application import LOG_IN, MAX_CONTEXT_BYTES, RUN_AS
 from garrison.api.http.parameters import BodyMember, Parameter, flag, listing
 from garrison.api.http.routes import RESULT, TEXT, Body, Call, Route, route
 from garrison.api.ports import Api
 from garrison.api.security import link_views, session_views, views
-from garrison.api.security.change import Kind
-from garrison.api.security.model import MAX_TOKEN_S, MIN_TOKEN_S
 
 Answer = dict[str, Any]
 

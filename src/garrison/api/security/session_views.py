@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from garrison.access import change as security_change
+from garrison.access import passwords, rights_table
+from garrison.access.model import (
+    TOKEN_S,
+    Security,
+    end_tokens,
+)
 from garrison.api.http import envelope
 from garrison.api.http.envelope import result_texts
 from garrison.api.http.errors import ApiError, failure
 from garrison.api.http.routes import Call, Route
 from garrison.api.ports import Api
-from garrison.api.security import change as security_change
-from garrison.api.security import passwords, rights_table
 from garrison.api.security.items import policy_item, role_item, rule_item, user_item
-from garrison.api.security.model import (
-    TOKEN_S,
-    Security,
-    end_tokens,
-)
 
 Answer = dict[str, Any]
 

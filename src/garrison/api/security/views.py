@@ -5,22 +5,23 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from garrison.access import change as security_change
+from garrison.access import passwords
+from garrison.access.change import Kind, is_reserved
+from garrison.access.model import (
+    Security,
+    User,
+)
+from garrison.access.rights import Facts
 from garrison.api.http import envelope
 from garrison.api.http.envelope import Failures, result_texts
-from garrison.api.http.errors import ApiError, failure
+from garrison.api.http.errors import failure
 from garrison.api.http.listing import list_page, shape_of
 from garrison.api.http.parameters import list_options
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
-from garrison.api.security import change as security_change
-from garrison.api.security import passwords
-from garrison.api.security.change import Kind, is_reserved
 from garrison.api.security.items import policy_item, role_item, rule_item, user_item
-from garrison.api.security.model import (
-    Security,
-    User,
-)
-from garrison.api.security.rights import Facts
+from garrison.core.errors import Refused
 
 Answer = dict[str, Any]
 
@@ -96,11 +97,11 @@ async def _add_item(
     texts = result_texts(kind, "were made")
     try:
         number = await api.accounts.store.change(add)
-    except ApiError as error:
+    except Refused as error:
         if error.code not in (5000, 4003, 4005, 4006, 4009):
             raise
         failures = Failures()
-        failures.add(name, error.code, error.detail)
+        failures.add(name, error.code, error.message)
         return envelope.list_result([], failures, texts)
     return envelope.list_result([item_of(api.accounts.store.security(), kind, number)], None, texts)
 
@@ -160,10 +161,10 @@ async def _change_item(
 
     try:
         is_there = await api.accounts.store.change(make)
-    except ApiError as error:
+    except Refused as error:
         if error.code not in (4003, 4005, 4006, 4013):
             raise
-        failures.add(str(number), error.code, error.detail)
+        failures.add(str(number), error.code, error.message)
         return envelope.list_result([], failures, texts)
     if not is_there:
         failures.add(str(number), security_change.MISSING[kind])

@@ -13,11 +13,11 @@ from typing import Any, NamedTuple
 
 import orjson
 
-from garrison.api.hosts.kinds import HostField, is_shared
-from garrison.api.hosts.match import require_match
-from garrison.api.hosts.selection import RowSelection
-from garrison.api.http.errors import failure
+from garrison.core.errors import Refused
 from garrison.core.rpc import Document
+from garrison.hosts.queries.kinds import HostField, is_shared
+from garrison.hosts.queries.match import require_match
+from garrison.hosts.queries.selection import RowSelection
 from garrison.hosts.reader import HostReader
 from garrison.hosts.schema import END_OF_TIME, time_of
 from garrison.hosts.tables import FIM_TABLES, HostTable
@@ -57,7 +57,7 @@ def valid_at(moment: int | None) -> RowSpan:
 def require_retained(hosts: HostReader, moment: int | None) -> None:
     """Error 1412 when the rows of this moment are deleted, because an answer would lack them without a sign."""
     if moment is not None and moment < hosts.kept_since:
-        raise failure(1412, f"the history of hosts begins at {time_of(hosts.kept_since):%Y-%m-%dT%H:%M:%SZ}")
+        raise Refused(f"the history of hosts begins at {time_of(hosts.kept_since):%Y-%m-%dT%H:%M:%SZ}", 1412)
 
 
 def apply_match(hosts: HostReader, selection: RowSelection, text: str) -> None:

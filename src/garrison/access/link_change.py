@@ -6,13 +6,13 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, Literal
 
-from garrison.api.http.envelope import Failures
-from garrison.api.security.change import MISSING, known, with_item, with_member, without_roles
-from garrison.api.security.model import Security, end_tokens
+from garrison.access.change import MISSING, known, with_item, with_member, without_roles
+from garrison.access.model import Security, end_tokens
+from garrison.access.rights import FailedItems
 
 
 def link_roles(
-    security: Security, number: int, roles: Sequence[int], position: int | None, failures: Failures
+    security: Security, number: int, roles: Sequence[int], position: int | None, failures: FailedItems
 ) -> tuple[Security, int]:
     """Add roles to the user, from `position` on. Return the number of new ones. Failures 4017."""
     user = security.users[number]
@@ -23,7 +23,7 @@ def link_roles(
 
 
 def unlink_roles(
-    security: Security, number: int, roles: Sequence[int], failures: Failures
+    security: Security, number: int, roles: Sequence[int], failures: FailedItems
 ) -> tuple[Security, int]:
     """Remove roles from the user. Return the number of removed ones. Failures 4002, 4016."""
     user = security.users[number]
@@ -40,7 +40,7 @@ def link_role(
     kind: Literal["policies", "rules"],
     things: Sequence[int],
     position: int | None,
-    failures: Failures,
+    failures: FailedItems,
 ) -> tuple[Security, int]:
     """Add policies or rules to the role. Return the number of new ones. Failures 4011, 4023."""
     role = security.roles[number]
@@ -60,7 +60,7 @@ def unlink_role(
     number: int,
     kind: Literal["policies", "rules"],
     things: Sequence[int],
-    failures: Failures,
+    failures: FailedItems,
 ) -> tuple[Security, int]:
     """Remove policies or rules from the role. Return the number of removed ones. Failures 4007 or 4022, 4010 or 4024."""
     role = security.roles[number]
@@ -75,7 +75,7 @@ def unlink_role(
 
 
 def _inserted(
-    before: tuple[int, ...], wanted: Sequence[int], position: int | None, taken: int, failures: Failures
+    before: tuple[int, ...], wanted: Sequence[int], position: int | None, taken: int, failures: FailedItems
 ) -> tuple[tuple[int, ...], int]:
     new = [each for each in wanted if each not in before]
     for each in wanted:
@@ -91,7 +91,7 @@ def _leaving(
     wanted: Sequence[int],
     missing: int,
     absent: int,
-    failures: Failures,
+    failures: FailedItems,
 ) -> list[int]:
     found = []
     for each in dict.fromkeys(wanted):

@@ -7,10 +7,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from garrison.api.hosts.kinds import HostField, HostKind
-from garrison.api.http.query import checks_for
+from garrison.hosts.queries.kinds import HostField, HostKind
 from garrison.hosts.tables import Cell
 from garrison.query.checks import FieldKind
+from garrison.query.list_filter import checks_for
 from garrison.query.sql import SQLITE, SqlField, Statement, sql_condition
 from garrison.query.syntax import DATABASE_LIST, AndCondition, Condition, Dialect
 

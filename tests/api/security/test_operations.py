@@ -13,10 +13,10 @@ from typing import Any
 import jwt
 import pytest
 
+from garrison.access.change import read_policy
+from garrison.access.model import decode_security, encode_security, first_security
+from garrison.access.store import BUCKET, DOCUMENT
 from garrison.api.rpc import ChangeSharedFile
-from garrison.api.security.change import read_policy
-from garrison.api.security.model import decode_security, encode_security, first_security
-from garrison.api.security.store import BUCKET, DOCUMENT
 from garrison.coordination.dispatcher import API_CALL
 from garrison.coordination.gateway import rights
 from garrison.core.errors import ClusterDataLost, PeerError

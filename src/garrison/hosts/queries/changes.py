@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import zip_longest
 from typing import NamedTuple
 
-from garrison.api.hosts.kinds import HostKind, is_shared
 from garrison.core.rpc import Document
+from garrison.hosts.queries.kinds import HostKind, is_shared
 from garrison.hosts.schema import SECOND
 
 MAX_REPLACEMENT_S = 900

@@ -6,8 +6,8 @@ import operator
 import re
 from typing import NamedTuple
 
-from garrison.api.hosts.selection import RowSelection
-from garrison.api.http.errors import failure
+from garrison.core.errors import Refused
+from garrison.hosts.queries.selection import RowSelection
 from garrison.query.networks import is_network
 from garrison.wire.package_versions import MAX_VERSION_CHARACTERS, UnorderedVersion, rpm_key, version_key
 
@@ -61,12 +61,12 @@ def require_match(selection: RowSelection, text: str) -> list[VersionBound]:
     if kind.name == "ports":
         selection.require_listening()
         if not re.fullmatch(r"[0-9*]{1,7}", text := text.strip()) or (text.isdigit() and int(text) > 0xFFFF):
-            raise failure(1407, f"'{text[:60]}' is not a port; write a number such as 4444")
+            raise Refused(f"'{text[:60]}' is not a port; write a number such as 4444", 1407)
     if kind.name == "files" and _HASH.fullmatch(digest := text.strip().lower()):
         if len(digest) not in _HASH_FIELDS:
-            raise failure(
-                1407,
+            raise Refused(
                 f"{len(digest)} hexadecimal digits are no MD5, SHA-1 or SHA-256, and agents send no other hash",
+                1407,
             )
         selection.conditions.append(
             f"{kind.fields[_HASH_FIELDS[len(digest)]].sql} = {selection.bind(digest)} COLLATE NOCASE"
@@ -85,5 +85,5 @@ def _package(text: str) -> tuple[str, list[VersionBound]]:
     name, *rest = (part.strip(" ,") for part in _OPERATOR.split(text))
     bounds = [VersionBound(*pair) for pair in zip(rest[::2], rest[1::2], strict=True)]
     if not name or not all(op in _COMPARISONS and _VERSION.fullmatch(version) for op, version in bounds):
-        raise failure(1407, f"'{text[:60]}' is not a package with a version; write openssl < 3.0.15")
+        raise Refused(f"'{text[:60]}' is not a package with a version; write openssl < 3.0.15", 1407)
     return name, bounds

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 import msgspec
 
-from garrison.api.security.model import Security, User
+from garrison.access.model import Security, User
 from garrison.coordination.table_id import TableCopy
 from garrison.core.errors import PeerError
 from garrison.core.rpc import decode

@@ -14,8 +14,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from garrison.api.security.model import Security, decode_security, encode_security
-from garrison.api.security.token import KeyPair
+from garrison.access.model import Security, decode_security, encode_security
+from garrison.access.token import KeyPair
 from garrison.coordination.table_id import TableCopy, decode_table_id, encode_table_id
 from garrison.core.errors import PeerError
 from garrison.core.files import make_folder, write_atomic

@@ -11,7 +11,7 @@ import hashlib
 import hmac
 import string
 
-from garrison.api.http.errors import failure
+from garrison.core.errors import Refused
 
 MIN_CHARS, MAX_CHARS = 8, 64
 COST, BLOCK, PARALLEL = 14, 8, 1
@@ -26,10 +26,10 @@ _CHARACTERS = (string.ascii_lowercase, string.ascii_uppercase, string.digits, ".
 def check_new_password(password: str) -> None:
     """Check a new password. Errors 5009 (length) and 5007 (characters)."""
     if not MIN_CHARS <= len(password) <= MAX_CHARS:
-        raise failure(5009)
+        raise Refused(f"the password must have {MIN_CHARS} to {MAX_CHARS} characters", 5009)
     kinds = (str.islower, str.isupper, str.isdigit, lambda sign: not sign.isalnum())
     if not all(any(kind(sign) for sign in password) for kind in kinds):
-        raise failure(5007)
+        raise Refused("the password needs a lower-case and an upper-case letter, a digit and a symbol", 5007)
 
 
 def make_password(random: bytes) -> str:

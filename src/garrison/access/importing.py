@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from garrison.api.security.model import KINDS, Security
-from garrison.api.security.rights_table import RESERVED_BELOW
+from garrison.access.model import KINDS, Security
+from garrison.access.rights_table import RESERVED_BELOW
 from garrison.cluster.rpc.recovery import ImportedUsers
 
 

@@ -13,9 +13,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
-from garrison.api.security import context, rights_table
-from garrison.api.security.rights import Policy, Rights
-from garrison.core.errors import PeerError
+from garrison.access import context, rights_table
+from garrison.access.rights import Policy, Rights
+from garrison.core.errors import PeerError, Refused
 
 MAX_BYTES = 900_000
 """Longest document. The engine takes at most 1 MiB; half of it halves the possible number of users."""
@@ -24,6 +24,10 @@ TOKEN_S = 900
 MIN_TOKEN_S, MAX_TOKEN_S = 30, 30 * 86400
 """The lifetime of a token: the stock default and its range."""
 KINDS = ("users", "roles", "policies", "rules")
+
+
+class TooManyItems(Refused):
+    """The document would be longer than MAX_BYTES."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

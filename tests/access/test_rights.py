@@ -6,11 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from garrison.access import rights_table
+from garrison.access.model import first_security
+from garrison.access.rights import NOTHING, Facts, Policy, Rights, is_action, is_resource
 from garrison.api.http.envelope import Failures
-from garrison.api.http.errors import ApiError
-from garrison.api.security import rights_table
-from garrison.api.security.model import first_security
-from garrison.api.security.rights import NOTHING, Facts, Policy, Rights, is_action, is_resource
+from garrison.api.http.errors import translated
+from garrison.core.errors import Refused
 
 FOUR: Facts = {"agent:id": ["004"], "agent:group": ["default", "mail"]}
 NINE: Facts = {"agent:id": ["009"], "agent:group": []}
@@ -60,13 +61,10 @@ def test_lists() -> None:
     assert some.chosen("agent:read", ids, lambda each: {"agent:id": [each]}, failures) == ["004"]
     assert failures.items()[0]["error"]["code"] == 4000 and failures.items()[0]["id"] == ["009"]
     assert some.visible("agent:delete", ids, lambda each: {"agent:id": [each]}) == []
-    with pytest.raises(ApiError) as error:
+    with pytest.raises(Refused) as error:
         some.chosen("agent:read", ["009", "010"], lambda each: {"agent:id": [each]}, Failures())
-    assert (error.value.status, error.value.code, error.value.body()["title"]) == (
-        403,
-        4000,
-        "Permission Denied",
-    )
+    problem = translated(error.value)
+    assert (problem.status, problem.code, problem.body()["title"]) == (403, 4000, "Permission Denied")
 
 
 statements = st.builds(

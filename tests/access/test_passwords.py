@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from garrison.api.http.errors import ApiError
-from garrison.api.security import passwords
+from garrison.access import passwords
+from garrison.core.errors import Refused
 from tests.support.clock import SeededEntropy
 
 
@@ -21,7 +21,7 @@ from tests.support.clock import SeededEntropy
     ],
 )
 def test_weak_ones(password: str, code: int) -> None:
-    with pytest.raises(ApiError) as error:
+    with pytest.raises(Refused) as error:
         passwords.check_new_password(password)
     assert error.value.code == code
 

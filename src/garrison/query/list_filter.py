@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from datetime import datetime
 
-from garrison.api.http.errors import failure
+from garrison.core.errors import Refused
 from garrison.query.checks import Check, DateError, FieldKind, check_of
 from garrison.query.syntax import Clause, Condition, Dialect, OperatorError, QueryError, parse_query
 
@@ -20,8 +20,8 @@ def numbered_errors(dialect: Dialect) -> Iterator[None]:
         yield
     except QueryError as error:
         is_operator = isinstance(error, OperatorError) and not dialect.is_plain_text
-        raise failure(
-            1409 if is_operator else 1412 if isinstance(error, DateError) else 1407, str(error)
+        raise Refused(
+            str(error), 1409 if is_operator else 1412 if isinstance(error, DateError) else 1407
         ) from error
 
 
@@ -40,7 +40,7 @@ def checks_for(fields: Fields, dialect: Dialect, at: datetime) -> Callable[[Clau
     def check(clause: Clause) -> Check:
         if clause.field not in fields:
             known = ", ".join(sorted(fields))
-            raise failure(1408, f"the list has no field '{clause.field[:60]}'; it has {known}")
+            raise Refused(f"the list has no field '{clause.field[:60]}'; it has {known}", 1408)
         with numbered_errors(dialect):
             return check_of(clause, fields[clause.field], dialect, at)
 

@@ -23,28 +23,26 @@ import asyncio
 import hashlib
 import json
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, TypeVar
 
-from garrison.api.http.errors import failure
-from garrison.api.http.settings import ApiSettings
-from garrison.api.http.settings_reader import FOLDER
-from garrison.api.security import passwords, rights_table
-from garrison.api.security.importing import import_users
-from garrison.api.security.local_copy_store import SecurityCopy
-from garrison.api.security.model import (
+from garrison.access import passwords, rights_table
+from garrison.access.importing import import_users
+from garrison.access.local_copy_store import SecurityCopy
+from garrison.access.model import (
     MAX_BYTES,
     Security,
+    TooManyItems,
     User,
     decode_security,
     encode_security,
     first_security,
 )
-from garrison.api.security.newer_copy import NewerCopy, decode_newer_copy, encode_newer_copy, newer_copy_of
-from garrison.api.security.token import KeyPair, new_key_pair
+from garrison.access.newer_copy import NewerCopy, decode_newer_copy, encode_newer_copy, newer_copy_of
+from garrison.access.token import KeyPair, new_key_pair
 from garrison.cluster.recovery.stores import NEWER_USERS_KEY
 from garrison.cluster.rpc.recovery import ImportedUsers
 from garrison.config.home import Home
@@ -104,17 +102,18 @@ class SecurityStore:
         self,
         link: ClusterLink,
         root: Path,
-        settings: ApiSettings,
+        first_settings: Mapping[str, Any],
         clock: Clock,
         entropy: Entropy,
         is_master: Callable[[], bool],
         show_passwords: Callable[[dict[str, str]], None] = lambda new_passwords: None,
     ) -> None:
-        """`show_passwords` gets the passwords of a new cluster once, by user."""
+        """`first_settings` are those of `security.yaml`. `show_passwords` gets the passwords of a new cluster once, by
+        user."""
         self._link = link
-        self._files = SecurityCopy(root / FOLDER / "security")
+        self._files = SecurityCopy(Home(root).api_yaml.parent / "security")
         self._saved = Home(root).restored_users
-        self._settings = settings
+        self._first_settings = first_settings
         self._clock = clock
         self._entropy = entropy
         self._is_master = is_master
@@ -141,7 +140,7 @@ class SecurityStore:
     def security(self) -> Security:
         """The present security data; error 4021 before this node has it."""
         if self._current is None:
-            raise failure(4021, "this node has not read the security configuration from the cluster yet")
+            raise Refused("this node has not read the security configuration from the cluster yet", 4021)
         return self._current[0]
 
     def admitted_user(self, name: str) -> User | None:
@@ -153,7 +152,7 @@ class SecurityStore:
     def keys(self) -> KeyPair:
         """The key pair of the tokens; error 6003 before this node has it."""
         if self._keys is None:
-            raise failure(6003, "this node has not read the key of the tokens from the cluster yet")
+            raise Refused("this node has not read the key of the tokens from the cluster yet", 6003)
         return self._keys
 
     async def refresh(self) -> bool:
@@ -217,7 +216,7 @@ class SecurityStore:
     def _bounded(self, security: Security) -> bytes:
         text = encode_security(security)
         if len(text) > MAX_BYTES:
-            raise failure(1000, "there are too many users, roles and policies: delete some first", status=400)
+            raise TooManyItems("there are too many users, roles and policies: delete some first", 1000)
         return text
 
     # -- backups ------------------------------------------------------------------------------------------------
@@ -465,7 +464,7 @@ class SecurityStore:
         }
         path = await asyncio.to_thread(self._files.save_first_passwords, new_passwords)
         first = first_security(hashes)
-        given = self._settings.security
+        given = self._first_settings
         if given:
             first = replace(first, token_s=given["auth_token_exp_timeout"], mode=given["rbac_mode"].lower())
         if not await self._create(bucket, DOCUMENT, encode_security(first)):

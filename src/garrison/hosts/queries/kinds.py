@@ -11,11 +11,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from garrison.api.http.query import Fields
 from garrison.hosts import tables
 from garrison.hosts.schema import SECOND
 from garrison.hosts.tables import HostTable
 from garrison.query.checks import FieldKind
+from garrison.query.list_filter import Fields
 
 INVENTORY_READ = "syscollector:read"
 SOLVED_AFTER_S = 86_400

@@ -10,11 +10,10 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import Protocol, TypeVar
 
-from garrison.api.http.envelope import Failures
-from garrison.api.http.errors import failure
-from garrison.api.security.rights_table import ACTIONS
+from garrison.access.rights_table import ACTIONS
+from garrison.core.errors import Refused
 
 T = TypeVar("T")
 
@@ -28,6 +27,15 @@ _RESOURCE = re.compile(r"[\w*]+:[\w*]+:[\w*\-.%]+", re.ASCII)
 _ACTION = re.compile(r"[a-z-]+:[a-z_]+")
 MAX_PARTS = 4
 """Conditions that one resource of a policy may combine."""
+
+DENIED = 4000
+"""The error number of a missing right."""
+
+
+class FailedItems(Protocol):
+    """Collects the items of a request that failed while others went on."""
+
+    def add(self, identity: str, code: int, detail: str = "") -> None: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -114,12 +122,12 @@ class Rights:
     def require(self, action: str, facts: Facts = NOTHING) -> None:
         """Error 4000 unless the action is allowed on that resource."""
         if not self.allows(action, facts):
-            raise failure(4000, f"you may not {action} this")
+            raise Refused(f"you may not {action} this", DENIED)
 
     def require_on_any_resource(self, action: str) -> None:
         """Error 4000 when the action is allowed on no resource at all."""
         if not self.allows_any(action):
-            raise failure(4000, f"you may not {action} anything")
+            raise Refused(f"you may not {action} anything", DENIED)
 
     def visible(self, action: str, things: Sequence[T], facts: Callable[[T], Facts]) -> Sequence[T]:
         """The resources on which the action is allowed. General lists leave the others out without an error."""
@@ -129,7 +137,7 @@ class Rights:
         return [thing for thing in things if self.allows(action, facts(thing))]
 
     def chosen(
-        self, action: str, ids: Iterable[str], facts: Callable[[str], Facts], failures: Failures
+        self, action: str, ids: Iterable[str], facts: Callable[[str], Facts], failures: FailedItems
     ) -> list[str]:
         """The given ids on which the action is allowed, once each; the others are failures with code 4000.
 
@@ -137,10 +145,10 @@ class Rights:
         """
         is_allowed = {identity: self.allows(action, facts(identity)) for identity in dict.fromkeys(ids)}
         if is_allowed and not any(is_allowed.values()):
-            raise failure(4000, f"you may not {action} any of these")
+            raise Refused(f"you may not {action} any of these", DENIED)
         for identity, allowed in is_allowed.items():
             if not allowed:
-                failures.add(identity, 4000, f"you may not {action} this")
+                failures.add(identity, DENIED, f"you may not {action} this")
         return [identity for identity, allowed in is_allowed.items() if allowed]
 
     def listed(self) -> dict[str, dict[str, str]]:

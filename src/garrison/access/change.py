@@ -10,12 +10,11 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Any, Literal, TypeVar
 
-from garrison.api.http.envelope import Failures
-from garrison.api.http.errors import failure
-from garrison.api.security import context
-from garrison.api.security.model import KINDS, Security, SecurityRole, SecurityRule, User, end_tokens
-from garrison.api.security.rights import Policy, is_action, is_resource
-from garrison.api.security.rights_table import RESERVED_BELOW
+from garrison.access import context
+from garrison.access.model import KINDS, Security, SecurityRole, SecurityRule, User, end_tokens
+from garrison.access.rights import FailedItems, Policy, is_action, is_resource
+from garrison.access.rights_table import RESERVED_BELOW
+from garrison.core.errors import Refused
 
 T = TypeVar("T", Security, SecurityRole)
 Kind = Literal["users", "roles", "policies", "rules"]
@@ -46,7 +45,7 @@ def with_member(thing: T, name: str, value: Any) -> T:
     return replace(thing, **changes)
 
 
-def known(security: Security, kind: Kind, numbers: Iterable[int], failures: Failures) -> list[int]:
+def known(security: Security, kind: Kind, numbers: Iterable[int], failures: FailedItems) -> list[int]:
     """The numbers that exist, once each."""
     found = []
     for number in dict.fromkeys(numbers):
@@ -63,7 +62,7 @@ def known(security: Security, kind: Kind, numbers: Iterable[int], failures: Fail
 def add_user(security: Security, name: str, password: str) -> tuple[Security, int]:
     """Add a user; `password` is the hash. Error 5000 when the name is taken."""
     if security.user_named(name) is not None:
-        raise failure(5000, f"the user {name} exists already")
+        raise Refused(f"the user {name} exists already", 5000)
     number, highest = _next(security, "users")
     user = User(id=number, name=name, password=password)
     return replace(with_item(security, "users", number, user), highest=highest), number
@@ -143,7 +142,7 @@ def rename_role(security: Security, number: int, name: str) -> Security:
 
 def _require_free(things: Iterable[Any], name: str, own: int | None, code: int) -> None:
     if any(each.name == name and each.id != own for each in things):
-        raise failure(code, f"the name {name} is taken")
+        raise Refused(f"the name {name} is taken", code)
 
 
 def read_policy(content: dict[str, Any]) -> tuple[tuple[str, ...], tuple[str, ...], str]:
@@ -152,25 +151,25 @@ def read_policy(content: dict[str, Any]) -> tuple[tuple[str, ...], tuple[str, ..
     Error 4006 for a wrong format, and for a value that is not allowed.
     """
     if set(content) != {"actions", "resources", "effect"}:
-        raise failure(4006, "policy: it must have exactly the members actions, resources and effect")
+        raise Refused("policy: it must have exactly the members actions, resources and effect", 4006)
     actions, resources, effect = content["actions"], content["resources"], content["effect"]
     for each in (actions, resources):
         if not isinstance(each, list) or not 0 < len(each) <= MAX_POLICY_PARTS:
-            raise failure(
-                4006, f"policy: actions and resources must be lists of 1 to {MAX_POLICY_PARTS} texts"
+            raise Refused(
+                f"policy: actions and resources must be lists of 1 to {MAX_POLICY_PARTS} texts", 4006
             )
         if not all(isinstance(one, str) and len(one) <= 512 for one in each):
-            raise failure(4006, "policy: actions and resources must be lists of texts")
+            raise Refused("policy: actions and resources must be lists of texts", 4006)
     actions, resources = [one.lower() for one in actions], [_with_plain_type(one) for one in resources]
     effect = effect.lower() if isinstance(effect, str) else effect
     if effect not in ("allow", "deny"):
-        raise failure(4006, "the effect must be allow or deny")
+        raise Refused("the effect must be allow or deny", 4006)
     for one in actions:
         if not is_action(one):
-            raise failure(4006, f"'{one[:60]}' is not an action; GET /security/actions lists them")
+            raise Refused(f"'{one[:60]}' is not an action; GET /security/actions lists them", 4006)
     for one in resources:
         if not is_resource(one):
-            raise failure(4006, f"'{one[:60]}' is not a resource; write type:attribute:value")
+            raise Refused(f"'{one[:60]}' is not a resource; write type:attribute:value", 4006)
     return tuple(actions), tuple(resources), effect
 
 
@@ -204,7 +203,7 @@ def _require_new_content(
     wanted = (set(actions), set(resources), effect)
     for policy in security.policies.values():
         if policy.id != own and (set(policy.actions), set(policy.resources), policy.effect) == wanted:
-            raise failure(code, f"the policy {policy.name} has the same content")
+            raise Refused(f"the policy {policy.name} has the same content", code)
 
 
 def change_policy(
@@ -249,11 +248,11 @@ def change_rule(security: Security, number: int, name: str | None, rule: dict[st
 
 def _require_rule(security: Security, rule: dict[str, Any], own: int | None) -> None:
     if not context.is_rule(rule):
-        raise failure(
-            4003, "a rule must be one of AND, OR, NOT, FIND, FIND$, MATCH, MATCH$ with its arguments"
+        raise Refused(
+            "a rule must be one of AND, OR, NOT, FIND, FIND$, MATCH, MATCH$ with its arguments", 4003
         )
     if any(each.rule == rule and each.id != own for each in security.rules.values()):
-        raise failure(4005, "a rule with the same content exists")
+        raise Refused("a rule with the same content exists", 4005)
 
 
 def set_config(security: Security, token_s: int | None, mode: str | None) -> Security:

@@ -9,8 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.api.http import query
-from garrison.api.http.errors import ApiError
+from garrison.api.http.errors import translated
+from garrison.core.errors import Refused
+from garrison.query import list_filter
 from garrison.query.checks import FieldKind
 from garrison.query.evaluator import item_test
 from garrison.query.syntax import (
@@ -44,13 +45,13 @@ ITEM: dict[str, Any] = {
 
 def asked(text: str, item: dict[str, Any] = ITEM, *, is_database: bool = True) -> bool:
     dialect = DATABASE_LIST if is_database else ARRAY_LIST
-    return matches(query.parse(text, dialect), item, dialect)
+    return matches(list_filter.parse(text, dialect), item, dialect)
 
 
 def matches(node: Condition, item: dict[str, Any], dialect: Dialect) -> bool:
-    return item_test(node, query.checks_for(FIELDS, dialect, AT), lambda name: lambda row: row.get(name))(
-        item
-    )
+    return item_test(
+        node, list_filter.checks_for(FIELDS, dialect, AT), lambda name: lambda row: row.get(name)
+    )(item)
 
 
 @pytest.mark.parametrize(
@@ -88,7 +89,7 @@ def matches(node: Condition, item: dict[str, Any], dialect: Dialect) -> bool:
 )
 def test_database_lists(text: str, wanted: bool | None) -> None:
     if wanted is None:
-        with pytest.raises(ApiError) as error:
+        with pytest.raises(Refused) as error:
             asked(text)
         assert error.value.code == 1407
     else:
@@ -148,9 +149,9 @@ def test_array_lists(text: str, wanted: bool) -> None:
     ],
 )
 def test_errors(text: str, is_database: bool, code: int) -> None:
-    with pytest.raises(ApiError) as error:
+    with pytest.raises(Refused) as error:
         asked(text, is_database=is_database)
-    assert (error.value.status, error.value.code) == (400, code)
+    assert (translated(error.value).status, error.value.code) == (400, code)
 
 
 names = st.sampled_from(sorted(FIELDS))
@@ -177,7 +178,7 @@ def written(node: Condition) -> str:
 
 @given(trees)
 def test_written_queries_are_read_back(node: Condition) -> None:
-    assert query.parse(written(node), DATABASE_LIST) == node
+    assert list_filter.parse(written(node), DATABASE_LIST) == node
 
 
 rows = st.fixed_dictionaries({"name": st.one_of(st.none(), values), "os.name": values})
@@ -221,5 +222,5 @@ def test_the_evaluator_agrees_with_a_plain_one(node: Condition, row: dict[str, A
 def test_any_text_is_a_query_or_an_error(text: str, is_database: bool) -> None:
     try:
         asked(text, is_database=is_database)
-    except ApiError as error:
-        assert error.status == 400
+    except Refused as error:
+        assert translated(error).status == 400

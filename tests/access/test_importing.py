@@ -6,9 +6,9 @@ import asyncio
 from dataclasses import replace
 from pathlib import Path
 
-from garrison.api.security.importing import import_users
-from garrison.api.security.model import User, encode_security, end_tokens, first_security
-from garrison.api.security.rights_table import USERS
+from garrison.access.importing import import_users
+from garrison.access.model import User, encode_security, end_tokens, first_security
+from garrison.access.rights_table import USERS
 from garrison.config.home import Home
 from tests.support.api.node import api_node
 from tests.support.wait import until
