@@ -6,7 +6,7 @@
 
 Only `merged.mg` is unpacked; afterwards etc/shared holds exactly the files of the bundle. Names that lead out of that
 folder are refused, because a manager must not write anywhere else.
-Source: spec/agent-channel.md 6.2, 6.5; vectors agent-receive.json.
+Source: docs/protocol/agent-channel.md 6.2, 6.5.
 """
 
 from __future__ import annotations

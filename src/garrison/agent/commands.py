@@ -9,7 +9,7 @@ from garrison.config.model import ServerConfig
 
 
 class Status(Enum):
-    """Connection status in the agent's state file (spec/agent-channel.md 4.4)."""
+    """Connection status in the agent's state file (docs/protocol/agent-channel.md 4.4)."""
 
     PENDING = "pending"
     CONNECTED = "connected"

@@ -1,6 +1,6 @@
 """The agent's configuration while it runs: read again on request, and after a manager pushed files.
 
-Source: spec/agent-channel.md 6.5, 6.6.
+Source: docs/protocol/agent-channel.md 6.5, 6.6.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
     OSSEC PASS: secret OSSEC A:'web01' V:'v4.14.7' G:'web' IP:'10.0.0.5' K:'…'\\n
     OSSEC K:'001 web01 any KEY'            or            ERROR: TEXT   (one part or several)
-Source: spec/agent-channel.md 2.2, 2.3, 2.10; captures enroll-*.json.
+Source: docs/protocol/agent-channel.md 2.2, 2.3, 2.10.
 """
 
 from __future__ import annotations

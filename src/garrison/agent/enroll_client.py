@@ -1,6 +1,6 @@
 """Requests a key from an enrollment service over TLS.
 
-Source: spec/agent-channel.md 2.1, 2.2.
+Source: docs/protocol/agent-channel.md 2.1, 2.2.
 """
 
 from __future__ import annotations

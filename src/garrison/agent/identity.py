@@ -1,7 +1,7 @@
 """Description of this host for keepalives. Pure: the caller brings the values of the system.
 
     Linux |web01 |6.1.0 |#1 SMP … |x86_64 [Debian GNU/Linux|debian: 12 (bookworm)] - Wazuh v4.14.7
-Source: spec/agent-channel.md 4.3.
+Source: docs/protocol/agent-channel.md 4.3.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The agent's key: read from client.keys, and requested from an enrollment service.
 
-Source: spec/agent-channel.md 2.1, 2.7.
+Source: docs/protocol/agent-channel.md 2.1, 2.7.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@
     over UDP both are acknowledged with `#!-req COUNTER ack`, and the agent repeats its answer until then
 
 An answer is `ok {json}`, `err TEXT` or plain JSON, with the texts of stock agents, because programs compare them.
-Source: spec/agent-channel.md 7.1, 8.5; captures orders-tcp.json, orders-udp.json.
+Source: docs/protocol/agent-channel.md 7.1, 8.5.
 """
 
 from __future__ import annotations
@@ -367,7 +367,7 @@ def state_object(state: AgentState) -> dict[str, object]:
 
 
 def state_file(state: AgentState) -> bytes:
-    """The text of var/run/wazuh-agentd.state (spec/agent-channel.md 4.4)."""
+    """The text of var/run/wazuh-agentd.state (docs/protocol/agent-channel.md 4.4)."""
     buffered = str(state.msg_buffer) if state.buffer_enabled else ""
     values = {
         "status": state.status,

@@ -4,7 +4,7 @@ timeout.
     program "add" ──▶ its keys ──▶ "continue", or "abort" when the same response is active ──timeout──▶ program "delete"
 
 Orders wait in a queue for a free program. A program that does not end within PROGRAM_TIMEOUT_S is killed.
-Source: spec/agent-channel.md 7.2.
+Source: docs/protocol/agent-channel.md 7.2.
 """
 
 from __future__ import annotations

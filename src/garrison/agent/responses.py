@@ -6,7 +6,7 @@ The command must stand in etc/shared/ar.conf (`NAME - EXECUTABLE - TIMEOUT`), or
 executable is a plain name in active-response/bin, or in ar.conf a path below it. It is started without a
 shell and without arguments; the order goes to its standard input as one JSON line.
 `restart-wazuh0` and its like mean the agent itself.
-Source: spec/agent-channel.md 6.3, 7.2; captures orders-tcp.json (active_response_program_stdin).
+Source: docs/protocol/agent-channel.md 6.3, 7.2.
 """
 
 from __future__ import annotations

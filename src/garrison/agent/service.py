@@ -6,7 +6,7 @@ Everything happens in one thread. `serve` makes a new `AgentRun` for each ordere
              ── KeyClient          client.keys, enrollment         StateReport       ── state file, `getstate`
              ── Collector          log sources                     Responder         ── active responses
              ── ScanModules        inventory, file integrity, configuration assessment
-Source: spec/agent-channel.md 4, 5, 6.5, 7, 9.2.
+Source: docs/protocol/agent-channel.md 4, 5, 6.5, 7, 9.2.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The agent's state: for `getstate` requests, and in the state file that operators read.
 
-Source: spec/agent-channel.md 4.4, 7.1.
+Source: docs/protocol/agent-channel.md 4.4, 7.1.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The files that the agent owns: key, counters, shared files, positions, state.
 
-Source: spec/agent-channel.md 1 (files), 2.7, 3.6, 4.4, 6.5.
+Source: docs/protocol/agent-channel.md 1, 2.7, 3.6, 4.4, 6.5.
 """
 
 from __future__ import annotations

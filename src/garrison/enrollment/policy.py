@@ -1,6 +1,6 @@
 """Checks of an enrollment that need more than its request line. Pure.
 
-`wire.enroll_line` reads the line (rows 1 to 10 of the table in spec/agent-channel.md 2.3). The registry decides
+`wire.enroll_line` reads the line (rows 1 to 10 of the table in docs/protocol/agent-channel.md 2.3). The registry decides
 whether the new agent may replace one with the same name or address (rows 12 and 14).
 """
 

@@ -3,7 +3,7 @@
 A client that has sent its first byte (see `core.listener`) waits for one of `MAX_SERVED` slots. There it has a
 deadline for the TLS handshake and its line, and one for the reply. Waiting has no deadline: a fleet that enrolls at
 once waits here, so that the kernel's queue does not overflow. Sources take turns. The port also answers the health
-checks of balancers (`wire.health_check`). Source: spec/agent-channel.md 2; security classes T4, T6, T7.
+checks of balancers (`wire.health_check`). Source: docs/protocol/agent-channel.md 2; security classes T4, T6, T7.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 The created one has the form of the reference: 365 days, subject C=US, ST=California, CN=Wazuh, self-signed, CA:TRUE.
 Its key uses the curve P-256 instead of RSA 2048, because a handshake then costs half as much, and every 4.x agent
 accepts it. It also contains the node's names and key identifiers, so that an agent can verify each node of a cluster.
-Source: spec/agent-channel.md 2.2.
+Source: docs/protocol/agent-channel.md 2.2.
 """
 
 from __future__ import annotations

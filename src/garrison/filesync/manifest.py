@@ -11,8 +11,7 @@ If the master's local file differs from the base, somebody edited it there, and 
 cases the node writes the manifest's file to its disk. An engine that lost its data has an empty manifest. That never
 means "delete": the master publishes all its files, and the other nodes wait for them.
 
-Both sides check each path against the catalogue, so that no other file is ever read or written (spec/cluster.md 9.2,
-security classes T3).
+Both sides check each path against the catalogue, so that no other file is ever read or written (security class T3).
 """
 
 from __future__ import annotations

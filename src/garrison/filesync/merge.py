@@ -1,6 +1,6 @@
 """Builds the bundle that an agent receives from the folders of its groups. Pure; `wire.merged` encodes it.
 
-Source: spec/agent-channel.md 6.1 to 6.4; vectors merged-mg.json, multigroup.json.
+Source: docs/protocol/agent-channel.md 6.1 to 6.4.
 """
 
 from __future__ import annotations

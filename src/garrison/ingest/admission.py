@@ -4,7 +4,7 @@
 
 Only one connection of an agent is served in the whole cluster. Connections without a known agent are bounded in number,
 time and memory.
-Source: spec/agent-channel.md 3, 4.1, 9, 10.
+Source: docs/protocol/agent-channel.md 3, 4.1, 9, 10.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Sends requests to agents, and returns their answers or an `err ...` text.
 
 Each request has its own counter. Over TCP a request is sent once. Over UDP it is repeated until the agent
-acknowledges it, and the answer is acknowledged too. Source: spec/agent-channel.md 7.1.
+acknowledges it, and the answer is acknowledged too. Source: docs/protocol/agent-channel.md 7.1.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ Each agent has one transfer at a time, at the speed of its link. A transfer ends
 next keepalive starts it again. A Garrison agent names the part that it has in its hello, and gets only the rest.
 When a group changes, many agents need the new bundle at once. A few agents at a time get a few
 chunks each, so that the events of other agents are not delayed.
-Source: spec/agent-channel.md 6.5.
+Source: docs/protocol/agent-channel.md 6.5.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 A connection that was cut silently, for example by a router that lost its table, looks alive for a minute. Therefore the
 agent is asked for its state on the old connection. A running agent answers within milliseconds, and the host of a hanging
 agent acknowledges the question. Without either, the connection is dead. A host with a copied key cannot answer there.
-Source: spec/agent-channel.md 3.7, 7.1.
+Source: docs/protocol/agent-channel.md 3.7, 7.1.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 A second connection of an agent is refused while the first one is alive. It replaces a first one that was silent for
 longer than the overtake time. It also replaces a UDP peer at once, because a UDP agent uses a new source port each time
-it connects. Source: spec/agent-channel.md 3.5, 3.7.
+it connects. Source: docs/protocol/agent-channel.md 3.5, 3.7.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@ The reference writes its file after every message that it sends. This node reser
 file holds the last pair of the block, so that a node that crashes continues after it. Counters may skip but never repeat.
 The pairs of agents are written each second. The processes of one node share the files: each reserves its own blocks under
 a lock.
-Source: spec/agent-channel.md 3.6.
+Source: docs/protocol/agent-channel.md 3.6.
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ only while this node reads: a connection that waits for the node's disk is never
 
 A stock agent tries the same address several times before it tries the next one of its list. Therefore the node must
 refuse the agent for longer than that.
-Source: spec/agent-channel.md 4.1, 4.4.
+Source: docs/protocol/agent-channel.md 4.1, 4.4.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 The data that an agent sent is read before its connection is closed. Closing a socket with unread data resets the
 connection: the data is lost, and the agent believes that it was delivered.
-Source: spec/agent-channel.md 3.7, 4.1, 4.4, 9.
+Source: docs/protocol/agent-channel.md 3.7, 4.1, 4.4, 9.
 """
 
 from __future__ import annotations

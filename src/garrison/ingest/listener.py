@@ -1,6 +1,6 @@
 """Listening sockets of port 1514, and the number of connections that the process may hold.
 
-Source: spec/agent-channel.md 8.5 (`tcp_keep*`), 9.2 (1206), 10.
+Source: docs/protocol/agent-channel.md 8.5, 9.2, 10.
 """
 
 from __future__ import annotations

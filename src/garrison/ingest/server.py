@@ -6,7 +6,7 @@
     handover_server     ends their connections, and hands them over to other nodes
     session_server      carries out the effects of their sessions
 
-Source: spec/agent-channel.md 3, 4, 6.5, 7.1, 9, 10.
+Source: docs/protocol/agent-channel.md 3, 4, 6.5, 7.1, 9, 10.
 """
 
 from __future__ import annotations

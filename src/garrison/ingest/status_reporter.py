@@ -1,6 +1,6 @@
 """Reports the status of connected agents to the node, and pushes shared files to agents that have old ones.
 
-Source: spec/agent-channel.md 4, 6.5.
+Source: docs/protocol/agent-channel.md 4, 6.5.
 """
 
 from __future__ import annotations

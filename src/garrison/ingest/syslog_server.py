@@ -3,7 +3,7 @@
 The address of a sender is the location of its events. Only configured addresses and networks may send. TCP senders are
 not read while there is no room for events, or while they are over their budget. UDP senders cannot be slowed down, so
 lost datagrams are counted and logged.
-Source: spec/agent-channel.md 8.6; spec/analysis-3-outputs.md (syslog input).
+Source: docs/protocol/agent-channel.md 8.6; docs/protocol/alerts.md 7.
 """
 
 from __future__ import annotations

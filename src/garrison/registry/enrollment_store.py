@@ -36,7 +36,7 @@ DEFAULT_FORCE = ForceConfig()
 
 # Decides if a new agent may replace the agent that has its name or address.
 #
-# Source: spec/agent-channel.md 2.6; vectors enrollment.json (dup-*).
+# Source: docs/protocol/agent-channel.md 2.6.
 
 
 @dataclass(frozen=True, slots=True)

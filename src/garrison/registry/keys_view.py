@@ -2,7 +2,7 @@
 
 The node renews the copy from the engine, and serves it while the engine is away.
 
-Source: spec/agent-channel.md 1, 2.7.
+Source: docs/protocol/agent-channel.md 1, 2.7.
 """
 
 from __future__ import annotations

@@ -124,7 +124,9 @@ class Registry(AgentTable):
         return await self.lookup.find_address(ip)
 
     async def enroll(self, order: NewAgent) -> Agent:
-        """The new agent. `ClusterUnavailable`, or `Refused` with the texts and codes of spec 2.3 and 2.9.
+        """The new agent. `ClusterUnavailable`, or `Refused`.
+
+        The texts and codes of a refusal are those of docs/protocol/agent-channel.md 2.3, 2.9.
 
         A repeated request from the same address gets the same agent, until the agent has confirmed its key.
         """

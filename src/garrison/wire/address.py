@@ -1,7 +1,7 @@
 """Addresses of agents: registered ones (`any`, an address, a network) and source addresses of connections. Pure.
 
 The normal form of IPv4 is dotted. IPv6 has eight groups of four digits in upper case, and IPv4-mapped addresses become
-IPv4. Source: spec/agent-channel.md 2.3, 2.7, 3.3.
+IPv4. Source: docs/protocol/agent-channel.md 2.3, 2.7, 3.3.
 """
 
 from __future__ import annotations

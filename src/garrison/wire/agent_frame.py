@@ -4,7 +4,7 @@
     | length | envelope ...
 
 `length` (u32, little-endian) counts envelope bytes, at most MAX_ENVELOPE_BYTES. Length 0 is legal framing.
-Source: spec/agent-channel.md 3.4; vectors tcp-frames.json.
+Source: docs/protocol/agent-channel.md 3.4.
 """
 
 from __future__ import annotations

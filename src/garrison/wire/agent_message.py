@@ -6,7 +6,7 @@
 
 The cipher keys come from the key line: D = md5(rawkey), C = md5(md5(name) + md5(id)); AES-256 uses the 32 characters
 of D, Blowfish D and the first 15 of C. The IVs are constant.
-Source: spec/agent-channel.md 3.1 to 3.3, 9.1; vectors secure-messages.json, secure-messages-reject.json.
+Source: docs/protocol/agent-channel.md 3.1 to 3.3, 9.1.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@
     003 !old-agent any 1111...                a removed entry: `!` or `#` in front of the name
     # comment                                 lines that begin with `#` or a blank are ignored
 
-Source: spec/agent-channel.md 2.4, 2.7; vectors client-keys.json, key-derivation.json.
+Source: docs/protocol/agent-channel.md 2.4, 2.7.
 """
 
 from __future__ import annotations

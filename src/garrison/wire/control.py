@@ -5,7 +5,7 @@
                         AgentRequest
 
 Comparisons are exact: `agent ack` without its final space is no ack.
-Source: spec/agent-channel.md 4.1, 7.1; vectors manager-control.json, agent-receive.json.
+Source: docs/protocol/agent-channel.md 4.1, 7.1.
 """
 
 from __future__ import annotations

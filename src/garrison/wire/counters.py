@@ -2,7 +2,7 @@
 
 A sender has one pair (global, local) for all of its peers; `local` counts from 1 to 9997. The file holds `G:L:` at
 offset 0 and is never truncated, so only its first two numbers count.
-Source: spec/agent-channel.md 3.6; vectors counters.json.
+Source: docs/protocol/agent-channel.md 3.6.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@
     OSSEC K:'ID NAME IP KEY'        or        ERROR: TEXT. Unable to add agent
 
 The order of the fields is fixed. The parser ignores everything behind a field in the wrong place.
-Source: spec/agent-channel.md 2.3 (rows 1 to 10 of its table), 2.9; vectors enrollment.json.
+Source: docs/protocol/agent-channel.md 2.3, 2.9.
 """
 
 from __future__ import annotations

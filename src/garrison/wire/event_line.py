@@ -3,7 +3,7 @@
     QUEUE:LOCATION:TEXT                                   from the agent: `|` -> `||`, `:` -> `|:` in LOCATION
     QUEUE:[ID] (NAME) IP->LOCATION:TEXT                   inside the manager, escaped by the same rule
 
-Source: spec/agent-channel.md 5.1 to 5.3; vectors location-escape.json.
+Source: docs/protocol/agent-channel.md 5.1 to 5.3.
 """
 
 from __future__ import annotations

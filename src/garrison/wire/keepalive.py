@@ -5,7 +5,7 @@
     MERGEDSUM merged.mg\\n
     [#"_agent_ip":IP]\\n
 
-Source: spec/agent-channel.md 4.3; vectors keepalive-parse.json.
+Source: docs/protocol/agent-channel.md 4.3.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
     "#" TAG "\\n"                                 TAG: the group's name, or the hash of a list of groups
     repeat: "!" SIZE " " PATH "\\n" CONTENT       exactly SIZE bytes
 
-Source: spec/agent-channel.md 6.2, 6.4, 6.5; vectors merged-mg.json, multigroup.json.
+Source: docs/protocol/agent-channel.md 6.2, 6.4, 6.5.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Rules for names of agents and groups, and comparison of versions. Pure.
 
-Source: spec/agent-channel.md 2.4, 2.5, 4.2; vectors names-groups-versions.json.
+Source: docs/protocol/agent-channel.md 2.4, 2.5, 4.2.
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@
     before 4.2       firewall-drop600 USER IP 1795576979.4532 5712 LOCATION FILE ARGUMENTS
 
 In the old form a value from a log line is always one word, so that it cannot become another argument.
-Source: spec/agent-channel.md 6.3, 7.2; spec/analysis-3-outputs.md 6.2.
+Source: docs/protocol/agent-channel.md 6.3, 7.2; docs/protocol/alerts.md 6.2.
 """
 
 from __future__ import annotations

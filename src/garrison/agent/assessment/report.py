@@ -1,4 +1,4 @@
-"""The results of one scan of one policy, and their messages. Pure. Source: spec/states.md 1.3, 5."""
+"""The results of one scan of one policy, and their messages. Pure. Source: docs/protocol/host-states.md 1.3, 5."""
 
 from __future__ import annotations
 

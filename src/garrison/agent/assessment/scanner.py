@@ -2,7 +2,7 @@
 
 Policies are those of this package, those in the home's `ruleset/sca`, and those of `<policies>`. A policy's commands
 run with the agent's rights. They need `sca.remote_commands=1` when the file lies in `etc/shared`, and also when only
-`agent.conf` names it: a manager could name a file that anybody can write. Source: spec/states.md 5.
+`agent.conf` names it: a manager could name a file that anybody can write. Source: docs/protocol/host-states.md 5.
 """
 
 from __future__ import annotations

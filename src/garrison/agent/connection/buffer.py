@@ -10,7 +10,7 @@ waiting events:
        └──────≤ normal_level────┘  └────── < warn_level ─┴──────────────────────┘   (this way: silent)
 
 A full buffer drops new events. Sources that can wait, such as files, ask for `room` first and read no more lines than
-fit. Source: spec/agent-channel.md 5.5, 8.5; captures/event-flood.json.
+fit. Source: docs/protocol/agent-channel.md 5.5, 8.5.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 It writes to the socket directly and not through an asyncio stream, because only then the kernel can say which bytes the
 peer's TCP acknowledged. Outside of Linux, bytes count as acknowledged once the kernel took them.
-Source: spec/agent-channel.md 3.4, 3.5, 10.
+Source: docs/protocol/agent-channel.md 3.4, 3.5, 10.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Encryption and message counters of the agent, for one connection after the other.
 
-Source: spec/agent-channel.md 3, 9.2.
+Source: docs/protocol/agent-channel.md 3, 9.2.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
     connected ── keepalive every notify_time ──▶ unanswered for SUSPECT_S: keep the events in the buffer
                                               ──▶ silent for silence_s:    connect again
-Source: spec/agent-channel.md 4.3, 4.4.
+Source: docs/protocol/agent-channel.md 4.3, 4.4.
 """
 
 from __future__ import annotations

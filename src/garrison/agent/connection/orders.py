@@ -1,6 +1,6 @@
 """Orders of a connected manager: pushed files, active responses, requests. Pure.
 
-Source: spec/agent-channel.md 6.2, 7.1, 7.2.
+Source: docs/protocol/agent-channel.md 6.2, 7.1, 7.2.
 """
 
 from __future__ import annotations

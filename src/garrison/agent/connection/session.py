@@ -20,7 +20,7 @@ The agent connects again at once after a loss, and starts at the current server.
 Two things differ from agents of 4.14.7. A keepalive follows every handshake at once, as it did up to 4.14.6, so that the
 agent becomes active on its new node without delay. And events stay in the buffer while a keepalive is unanswered for
 some seconds, so that a manager that hangs loses seconds of them and not a minute.
-Source: spec/agent-channel.md 4; observed.md; captures session-*, reconnect-*, error-*.
+Source: docs/protocol/agent-channel.md 4.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
     collectors ──offer──▶ spool, buffer ──at their turn──▶ link ──▶ manager
                                               session ◀── messages ──┘
-Source: spec/agent-channel.md 4, 5.
+Source: docs/protocol/agent-channel.md 4, 5.
 """
 
 from __future__ import annotations

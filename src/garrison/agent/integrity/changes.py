@@ -2,7 +2,7 @@
 
     8:syscheck:{"data":{"attributes":{…},"changed_attributes":["size"],"mode":"realtime","path":"/etc/a",…},"type":"event"}
 
-Sources: spec/states.md 1.2; spec/analysis-3-outputs.md 7.2.
+Sources: docs/protocol/host-states.md 1.2; docs/protocol/alerts.md 7.2.
 """
 
 from __future__ import annotations

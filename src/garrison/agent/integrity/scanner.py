@@ -2,7 +2,7 @@
 
 inotify only marks paths. One task examines the marked paths and runs the scans, so an older reading of a file never
 replaces a newer one. Lost notifications start a full scan. The first scan compares the host with the saved baseline, and
-is silent only about paths that were not watched before. Source: spec/states.md 1.2, 2.3.
+is silent only about paths that were not watched before. Source: docs/protocol/host-states.md 1.2, 2.3.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Reads the local users and groups. Only the kind of a password's hash leaves the host, never the hash.
 
-Sources: spec/states.md 1.1; passwd(5), group(5), shadow(5), crypt(5).
+Sources: docs/protocol/host-states.md 1.1; passwd(5), group(5), shadow(5), crypt(5).
 """
 
 from __future__ import annotations

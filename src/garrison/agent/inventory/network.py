@@ -1,7 +1,7 @@
 """Reads interfaces, addresses, gateways and sockets. The loopback interface is left out, as by stock agents.
 
 Sockets come from /proc directly, because psutil drops the inode, which is part of the key.
-Sources: spec/states.md 1.1; proc_net(5).
+Sources: docs/protocol/host-states.md 1.1; proc_net(5).
 """
 
 from __future__ import annotations

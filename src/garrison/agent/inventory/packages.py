@@ -2,7 +2,8 @@
 
 `source` has dpkg's form for all three package managers: blank when the source has the package's name and version, else
 `NAME` or `NAME (VERSION)`. Stock agents send none for rpm and apk, although advisories name source packages.
-Sources: spec/states.md 1.1; deb822(5); rpm(8), query formats; Alpine's description of the installed database.
+Sources: docs/protocol/host-states.md 1.1; deb822(5); rpm(8), query formats; Alpine's description of the installed
+database.
 """
 
 from __future__ import annotations

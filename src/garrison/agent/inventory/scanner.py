@@ -1,7 +1,7 @@
 """The inventory module: it scans at each interval, sends the changes, and then one integrity check for each table.
 
 Packages are also scanned as soon as a package manager has written its database. A table that cannot be read keeps its
-rows, so that a fault never looks like removed software. Source: spec/states.md 1.1, 2.3.
+rows, so that a fault never looks like removed software. Source: docs/protocol/host-states.md 1.1, 2.3.
 """
 
 from __future__ import annotations

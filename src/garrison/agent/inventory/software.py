@@ -1,4 +1,7 @@
-"""Reads installed software below a root folder: packages and browser extensions. Source: spec/states.md 1.1."""
+"""Reads installed software below a root folder: packages and browser extensions.
+
+Source: docs/protocol/host-states.md 1.1.
+"""
 
 from __future__ import annotations
 

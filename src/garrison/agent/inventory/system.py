@@ -1,6 +1,7 @@
 """Reads the running system: hardware, release, processes and services.
 
-Processes come from /proc directly, because psutil lacks several of the columns. Sources: spec/states.md 1.1; proc(5).
+Processes come from /proc directly, because psutil lacks several of the columns.
+Sources: docs/protocol/host-states.md 1.1; proc(5).
 """
 
 from __future__ import annotations

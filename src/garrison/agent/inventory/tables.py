@@ -2,7 +2,7 @@
 
     d:syscollector:{"data":{…,"checksum":…,"item_id":…,"scan_time":…},"operation":"INSERTED","type":"dbsync_packages"}
 
-Source: spec/states.md 1.1.
+Source: docs/protocol/host-states.md 1.1.
 """
 
 from __future__ import annotations

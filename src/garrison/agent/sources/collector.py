@@ -5,7 +5,7 @@ connected, because the files keep the lines. Rotations are still followed, so th
 
 A check costs one `stat` for each file. Measured at POLL_S: 200 quiet files take 0.5 % of a core, and 1,000 take 2 %. A
 line is sent 0.1 s after it was written on average; stock agents check every two seconds.
-Source: spec/agent-channel.md 8.4; docs/decisions/006-the-agent-does-not-lose-lines.md.
+Source: docs/protocol/agent-channel.md 8.4; docs/decisions/006-the-agent-does-not-lose-lines.md.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Commands whose output becomes events. Their programs are started directly, never through a shell.
 
-Source: spec/agent-channel.md 8.4; captures/event-kinds.json.
+Source: docs/protocol/agent-channel.md 8.4.
 """
 
 from __future__ import annotations

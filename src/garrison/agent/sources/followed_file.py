@@ -2,7 +2,7 @@
 
 Files are followed by inode. After a rotation the old file is read to its end first, and several old generations in their
 order. A truncated file is read from its start.
-Source: spec/agent-channel.md 8.4; docs/decisions/006-the-agent-does-not-lose-lines.md.
+Source: docs/protocol/agent-channel.md 8.4; docs/decisions/006-the-agent-does-not-lose-lines.md.
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@
 
 `command_texts` makes the events of `command` and `full_command`. Sources with another format are not collected, and the
 log names them.
-Source: spec/agent-channel.md 8.4; captures/event-kinds.json.
+Source: docs/protocol/agent-channel.md 8.4.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@
     ->  Dec 18 17:03:20 web01 sshd[912]: Invalid user eve from 203.0.113.9
 
 Each line is one entry, as `journalctl --output=json --all` prints it. Any user of the host can write entries.
-Source: spec/agent-channel.md 8.4; systemd's documentation of the fields.
+Source: docs/protocol/agent-channel.md 8.4; systemd's documentation of the fields.
 """
 
 from __future__ import annotations

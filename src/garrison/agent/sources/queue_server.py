@@ -2,7 +2,7 @@
 
     queue/sockets/queue      one datagram for each event: `1:location:text`, at most 65408 bytes
 
-A full buffer drops these events, because a sender of datagrams cannot wait (spec/agent-channel.md 5.4, 5.5).
+A full buffer drops these events, because a sender of datagrams cannot wait (docs/protocol/agent-channel.md 5.4, 5.5).
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ continue there after the line was sent.
 
     offset 0          position             read
     |  sent           |  read, not sent    |  not read yet
-Source: spec/agent-channel.md 8.4; captures/event-long-lines.json, event-kinds.json.
+Source: docs/protocol/agent-channel.md 8.4.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The configuration of the scanning modules as `getconfig` shows it. Pure. Source: spec/agent-channel.md 7.1."""
+"""The configuration of the scanning modules as `getconfig` shows it. Pure. Source: docs/protocol/agent-channel.md 7.1."""
 
 from __future__ import annotations
 

@@ -4,7 +4,7 @@
     manager:  #!-fim_file dbsync checksum_fail {"begin":…,"end":…,"id":7}      the agent sends a check for each half
     manager:  #!-fim_file dbsync no_data {"begin":…,"end":…,"id":7}            the agent sends the rows of the range
 
-Source: spec/states.md 2.1, 2.3; vectors states/.
+Source: docs/protocol/host-states.md 2.1, 2.3.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Turns the decrypted messages of one agent into effects. Pure.
 
 Events are collected until `take_events`, so that one read of the connection gives one `Deliver`.
-Source: spec/agent-channel.md 4.1, 4.2, 5.3; vectors manager-control.json.
+Source: docs/protocol/agent-channel.md 4.1, 4.2, 5.3.
 """
 
 from __future__ import annotations

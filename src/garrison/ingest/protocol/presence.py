@@ -1,6 +1,6 @@
 """The question that proves the presence of an agent, because a recording of its traffic cannot answer it. Pure.
 
-Source: spec/agent-channel.md 3.6, 7.1.
+Source: docs/protocol/agent-channel.md 3.6, 7.1.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Log lines about refused peers: what is wrong, and what to do. Pure.
 
 The numbers and their texts are those of the reference, because operators and tools search for them.
-Source: spec/agent-channel.md 9.1; vectors secure-messages-reject.json.
+Source: docs/protocol/agent-channel.md 9.1.
 """
 
 from __future__ import annotations

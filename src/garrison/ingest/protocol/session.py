@@ -10,7 +10,7 @@
 A session knows its agent once a message was decrypted with that agent's key. Until the driver has answered, later
 messages wait here, within a bound. One call processes a bounded number of messages, so that one peer cannot fill the
 memory or block the others; `MoreWaiting` announces the rest. Each failure gives a log line and ends this connection
-only. Source: spec/agent-channel.md 3.3, 3.7, 4.1, 9.1; vectors secure-messages-reject.json.
+only. Source: docs/protocol/agent-channel.md 3.3, 3.7, 4.1, 9.1.
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ stays, until the agent sends something in the other session.
 
 Times in a status are for people. Durations of silence come from monotonic clocks.
 
-Source: spec/agent-channel.md 4.3, 4.6.
+Source: docs/protocol/agent-channel.md 4.3, 4.6.
 """
 
 from __future__ import annotations
