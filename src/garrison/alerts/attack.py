@@ -24,7 +24,7 @@ MAX_MARKS = 4096
 #     T1089<tab>Disabling Security Tools<tab>TA0005<tab>T1562.001        revoked, with its successor
 #
 # `{"id": ["T1110"], "tactic": ["Credential Access"], "technique": ["Brute Force"]}` is the object in an alert.
-# Source: spec/analysis-3-outputs.md 2; spec/analysis.md 14.
+# Source: docs/protocol/alerts.md 2.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

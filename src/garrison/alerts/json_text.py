@@ -4,7 +4,7 @@ Logs can contain any bytes, and an alert must show the log as it was received. V
 bytes are written unchanged. `orjson` encodes valid text and refuses the rest, which the slower encoder below handles.
 Such texts are `bytes`, or `str` with `surrogateescape`.
 
-`/` is not escaped; control characters are `\\b \\f \\n \\r \\t` or `\\u00xx`. Source: spec/analysis-3-outputs.md 2.
+`/` is not escaped; control characters are `\\b \\f \\n \\r \\t` or `\\u00xx`. Source: docs/protocol/alerts.md 2.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@
     #"_agent_ip":10.0.0.5   internal: never shown
 
 The lines come from an agent's keepalive; the manager's own labels come from its configuration.
-Source: spec/agent-channel.md 5; spec/analysis-3-outputs.md 2.3.
+Source: docs/protocol/agent-channel.md 5; docs/protocol/alerts.md 2.3.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@
 Repeated parts are cached as encoded bytes: the time of a second, a rule without description and counter, an agent, a
 decoder. Some rare events are encoded by `record` instead: file integrity, agentless hosts, events with their own
 compliance data, invalid UTF-8 in names. Both ways give the same bytes, which a test checks.
-Source: spec/analysis.md 14.
+Source: docs/protocol/alerts.md 2.
 """
 
 from __future__ import annotations

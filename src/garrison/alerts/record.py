@@ -5,7 +5,7 @@
 
 The order of keys is part of the format. Texts are `str`, with invalid UTF-8 as `surrogateescape`;
 `json_text.encode_json` restores the original bytes. `line` encodes the same objects faster.
-Source: spec/analysis.md 14; spec/analysis-3-outputs.md 2.
+Source: docs/protocol/alerts.md 2.
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@
 Line breaks of a log are kept, because programs that read these files expect them. A line of a log that looks like a line
 of the record gets a tab in front, so that nobody can forge an alert with a log. Control characters, terminal codes and
 changes of text direction are escaped; all other text is unchanged.
-Source: spec/analysis.md 15, 16; spec/analysis-3-outputs.md 3, 7.2.
+Source: docs/protocol/alerts.md 3, 7.2.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ A response belongs to rules by level, groups or id, but never to rules of level 
 The response program receives the address and the user of the event as arguments. An attacker can choose both by what he
 writes into a log, so both are checked. An invalid address refuses the order. An impossible user name is omitted, so that
 it cannot protect the address beside it; without an address it refuses the order.
-Source: spec/analysis-3-outputs.md 5, 6.1, 6.2; spec/analysis-2-rules.md 8.
+Source: docs/protocol/alerts.md 5, 6.1, 6.2; docs/protocol/rules.md 8.
 """
 
 from __future__ import annotations

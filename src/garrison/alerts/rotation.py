@@ -6,7 +6,7 @@
     logs/alerts/2026/Nov/ossec-alerts-24.json.sum        digests of a past day, chained with the day before
     logs/alerts/2026/Nov/ossec-alerts-24.json.gz         the compressed files of a past day
 
-Paths here are relative to `logs/`. Source: spec/analysis-3-outputs.md 4.
+Paths here are relative to `logs/`. Source: docs/protocol/alerts.md 4.
 """
 
 from __future__ import annotations

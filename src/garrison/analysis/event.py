@@ -3,7 +3,7 @@
     Arrival  --analyze-->  Verdict(event=Event(...), rule=RuleInfo(...) | None, ...)
 
 `Event` and `Verdict` define `__init__` by hand, because the one that `dataclass` generates stays slow when compiled.
-Source: spec/analysis.md 1, 2, 6, 13, 14.
+Source: docs/protocol/decoding.md 1, 2, 4.
 """
 
 from __future__ import annotations

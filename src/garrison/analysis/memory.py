@@ -2,7 +2,7 @@
 Pure.
 
 All parts keep their entries in a `MemoryTable`. `take_changes` returns the changes for `memory_store`.
-Source: spec/analysis.md 8, 12.1, 12.4; spec/analysis-2-rules.md 5.7, 5.8.
+Source: docs/protocol/decoding.md 4.12; docs/protocol/rules.md 5.7, 5.8.
 """
 
 from __future__ import annotations
@@ -31,12 +31,12 @@ MAX_WHOLE_BYTES = 256
 SIMILAR_BYTES = 14
 SIMILAR_LINES = 32
 MIN_SIMILAR = 3
-"""Fixed by the specification: of the last 32 lines of an `ids` decoder, 3 with the same 14 bytes count as one kind."""
+"""As in 4.x: of the last 32 lines of an `ids` decoder, 3 with the same 14 bytes count as one kind."""
 
 ACCUMULATE_S = 120
 """Age of accumulated fields."""
 MAX_ACCUMULATED_BYTES = 80
-"""Length of one accumulated field, fixed by the specification."""
+"""Length of one accumulated field, as in 4.x."""
 _ACCUMULATED = ("dstuser", "srcuser", "dstip", "srcip", "dstport", "srcport", "data")
 
 MAX_DIFFERENCE_BYTES = 65_536

@@ -5,7 +5,7 @@
 
 Earlier events, rule counters and ignore times are not stored; they end with the process. `load` reads both at the
 start. `save` adds the changes and may run in a thread. Host names come from logs, so only plain names become folder
-names; others are replaced by a digest. Source: spec/analysis-2-rules.md 5.7, 5.8; spec/analysis-1-decoding.md 6.
+names; others are replaced by a digest. Source: docs/protocol/rules.md 5.7, 5.8; docs/protocol/decoding.md 6.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Reads the files of a ruleset from disk, in the order of spec/analysis.md 4.
+"""Reads the files of a ruleset from disk, in the order of docs/protocol/rules.md 1.1, 1.2.
 
 `load_ruleset` reads the files that a node's `<ruleset>` names; `load_folder` reads a folder that holds a whole ruleset.
 Sets of Sigma rules are read from every folder of rules, whatever its pattern.

@@ -5,7 +5,7 @@
 
 The rule tree is searched depth first. The first matching branch wins, and its deepest matching rule is the answer.
 An event without a rule then goes to `Program.fallback`, the starter ruleset with its own decoders.
-Source: spec/analysis.md 1, 2, 11, 13.
+Source: docs/protocol/decoding.md 1, 2; docs/protocol/rules.md 4, 8.
 """
 
 from __future__ import annotations

@@ -11,7 +11,7 @@ from itertools import chain
 from garrison.ruleset import NAMES
 
 ROOT_IDS = 10
-"""Rules with smaller ids are roots, fixed by the specification."""
+"""Rules with smaller ids are roots, as in 4.x."""
 
 MOVE_STEP = 10_000
 MOVED_IDS = range(210_000, 300_000)

@@ -5,7 +5,7 @@ r"""Parser for the XML dialect of ruleset files, and their variables. Pure: byte
 
 A file may have several root elements. There are no entities, text is not trimmed, `\<` stays two bytes, and comments
 run from `<!` to `-->` or `!>`. An element with children keeps only the text after its last child.
-Source: spec/analysis.md 3; spec/analysis-2-rules.md 1.4.
+Source: docs/protocol/rules.md 1.4.
 """
 
 from __future__ import annotations

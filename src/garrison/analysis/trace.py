@@ -4,7 +4,7 @@
     verdict, trace = analyzer.analyze_traced(arrival)
 
 The verdicts are those of `Analyzer`. Shortcuts are off: all decoders and rules are tried in the specified order.
-Source: spec/analysis-2-rules.md 4 (order of trial); spec/analysis-3-outputs.md 8.4 (texts of `debug_lines`).
+Source: docs/protocol/rules.md 4 (order of trial); docs/protocol/alerts.md 8.4 (texts of `debug_lines`).
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@
 An event enters only the windows of rules that count it. A search reads no more events than its rule's `frequency`, so a
 window keeps no more. Other traffic therefore cannot push an event out before its `timeframe` ends. The reference differs:
 all its rules and agents share one list of `memory_size` events.
-Source: spec/analysis.md 12.2, 13.3; spec/analysis-2-rules.md 5.3 to 5.5.
+Source: docs/protocol/rules.md 5.1, 5.3 to 5.5.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from garrison.analysis.memory_table import VALUE_BYTES, WINDOWS, Key, MemoryTabl
 from garrison.analysis.program import Correlation, Program, Rule, Search
 
 MAX_PREVIOUS: Final = 11
-"""Earlier logs in one alert, fixed by the specification."""
+"""Earlier logs in one alert, as in 4.x."""
 
 WINDOW_BYTES: Final = 200
 SIGHTING_BYTES: Final = 210

@@ -6,7 +6,7 @@ Columns have the names of the wire. Each column is one of three kinds:
     own      stored for each host
     gauge    stored for each host and overwritten: a new value, such as the CPU time of a process, is no change
 
-Source: spec/states.md 1 and 4.
+Source: docs/protocol/host-states.md 1, 4.
 """
 
 from __future__ import annotations

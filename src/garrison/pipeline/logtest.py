@@ -7,7 +7,7 @@
 
 A session is a ruleset with its own memory. Two options are not in the reference: `options.explain` adds the lines of
 `explain.explain_lines` to the reply, and `options.trace` adds the same as values.
-Source: spec/analysis.md 19.1; spec/analysis-3-outputs.md 8.
+Source: docs/protocol/alerts.md 8.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
     | length, u32 little-endian | JSON |     the request, and the reply in the same form
 
 Each new session reads the ruleset from disk, so that edits take effect without a restart. An unchanged ruleset is
-compiled once. Source: spec/analysis-3-outputs.md 8.
+compiled once. Source: docs/protocol/alerts.md 8.
 """
 
 from __future__ import annotations

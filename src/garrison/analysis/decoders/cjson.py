@@ -3,7 +3,7 @@ r"""Tolerant JSON parser for logs, compatible with the one that existing rules r
 It reads one value at the start of a text and ignores the rest. Bytes up to 0x20 count as white space. Control bytes and
 invalid UTF-8 inside strings stay, and members with equal names are all kept. One bad character must not cost an event
 its fields: half a surrogate pair and `\u0000` become U+FFFD, and an unknown escape stays as written. `Members.replaced`
-of the root counts these characters. Source: spec/analysis.md 7.1; spec/analysis-1-decoding.md 5.1.
+of the root counts these characters. Source: docs/protocol/decoding.md 5.1.
 
 Values: `Members` for objects, list, str (invalid UTF-8 as `surrogateescape`), int, float, bool, None.
 """
@@ -18,9 +18,9 @@ import orjson
 from garrison.analysis.decoders.members import Members as Members
 
 MAX_DEPTH: Final = 1_000
-"""Nested levels, fixed by the specification: deeper JSON is refused."""
+"""Nested levels, as in 4.x: deeper JSON is refused."""
 MAX_NUMBER_BYTES: Final = 63
-"""Longest number in a field, fixed by the specification."""
+"""Longest number in a field, as in 4.x."""
 _MAX_INT, _MIN_INT = 2_147_483_647, -2_147_483_648
 """The range of an `int` in C, which cJSON uses for whole numbers."""
 

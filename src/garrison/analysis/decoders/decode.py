@@ -1,6 +1,6 @@
 """Decodes a log: selects one root decoder, then one child, then extracts fields. Pure.
 
-Source: spec/analysis.md 6.2 to 6.5; spec/analysis-1-decoding.md 4.7 to 4.13.
+Source: docs/protocol/decoding.md 4.7 to 4.13.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@ r"""Parses one decoder file into decoder nodes and collects all faults. Pure.
     <decoder name="sshd-failed"> <parent>sshd</parent> <prematch>^Failed </prematch>
       <regex offset="after_prematch">^(\S+) for (\S+) from (\S+) port </regex> <order>id,user,srcip</order> </decoder>
 
-Source: spec/analysis.md 6; spec/analysis-1-decoding.md 4.1 to 4.5.
+Source: docs/protocol/decoding.md 4.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@
     <189>52: Oct 10 12:34:56.789 UTC: host LEEF:2.0|text              any of these parts before a device's format
 
 `predecode` cuts at fixed positions, as stock decoders expect, so it cuts some of these in the middle of a word.
-Source: RFC 5424 6; RFC 3164 4.1; RFC 3339 5.6; spec/analysis-1-decoding.md 2.1; output of the named programs.
+Source: RFC 5424 6; RFC 3164 4.1; RFC 3339 5.6; docs/protocol/decoding.md 2.1; output of the named programs.
 """
 
 from __future__ import annotations

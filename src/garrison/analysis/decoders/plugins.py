@@ -1,7 +1,7 @@
 """Decoders written in code: JSON, name=value, CEF, audit, SonicWall, PF, Symantec Web Security, forwarded alerts. Pure.
 
 Each function gets the event, the text after the decoder's offset (None: nothing to read) and the decoder with the
-options. Source: spec/analysis.md 7.
+options. Source: docs/protocol/decoding.md 5.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ ENVELOPE: Final = "Envelope_Decoder"
 """After this plugin the analyzer runs the decoders once more, on the inner log."""
 
 MAX_CSV_BYTES = 65_535
-"""Length of a joined array, fixed by the specification: longer ones are dropped."""
+"""Length of a joined array, as in 4.x: longer ones are dropped."""
 
 _JSON_STATIC = {
     "srcip": "srcip",
@@ -299,7 +299,7 @@ _FORWARDED = re.compile(
 )
 _FORWARDED_PART = re.compile(rb" (?! )([^:;]*): ([^;]*);")
 MAX_FORWARDED_BYTES = 4_094
-"""Length of the log in a forwarded alert, fixed by the specification."""
+"""Length of the log in a forwarded alert, as in 4.x."""
 
 
 def decode_forwarded_alert(event: Event, text: bytes | None, owner: DecoderNode) -> None:

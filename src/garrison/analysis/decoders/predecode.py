@@ -3,7 +3,7 @@
     Dec 29 10:00:01 host prog[12]: text      ->  timestamp, b"host", b"prog", log b"text"
 
 Only the listed separators are checked, because stock decoders rely on it.
-Source: spec/analysis.md 2; spec/analysis-1-decoding.md 2.
+Source: docs/protocol/decoding.md 2.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class Header:
     """The parts of a header, None for missing ones, and the log after it.
 
     `follows_byte` is True if the byte right before the log belongs to the header and was not cut off, unlike the colon
-    of `prog:log`. It decides the position after an empty match (spec/analysis-1-decoding.md 3.6).
+    of `prog:log`. It decides the position after an empty match (docs/protocol/decoding.md 3.6).
     """
 
     log: bytes

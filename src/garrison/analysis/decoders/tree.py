@@ -2,7 +2,7 @@
 
 The starter ruleset and the site each have a forest. A parent's name means a root of the same forest; a site's decoder
 finds a starter root only if the site has none of that name.
-Source: spec/analysis.md 6.1, 6.3; spec/analysis-1-decoding.md 4.6.
+Source: docs/protocol/decoding.md 4.6.
 """
 
 from __future__ import annotations

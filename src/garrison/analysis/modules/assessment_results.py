@@ -8,7 +8,7 @@
 
 An agent answers every request, so the manager sends one and waits for its `dump_end`. Each known state of a policy is
 stored as a first-seen line. After a restart of the manager, a dump of a known state raises no alerts.
-Source: spec/states.md 5; vectors states/sca.json.
+Source: docs/protocol/host-states.md 5.
 """
 
 from __future__ import annotations

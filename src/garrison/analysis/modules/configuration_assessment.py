@@ -4,7 +4,7 @@
 
 A check gets fields, and can match a rule, only if its result differs from the agent's previous one. After the first
 scan an agent sends all checks only on request; see `assessment_results`. Pure, except for the given memory.
-Source: spec/analysis.md 18.4; spec/analysis-3-outputs.md 7.4.
+Source: docs/protocol/alerts.md 7.4.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
     8 file integrity   9 rootcheck   d inventory   e CIS-CAT   f Windows event channel   p configuration assessment
 
 All these events have the category `ossec`. A decoder raises `NoEvent` for a message that is no event; it is counted and
-not archived. Source: spec/analysis.md 18; spec/analysis-3-outputs.md 7.
+not archived. Source: docs/protocol/alerts.md 7.
 """
 
 from __future__ import annotations

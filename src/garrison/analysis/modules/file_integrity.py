@@ -4,7 +4,7 @@
 
 Rules read the dynamic fields (`file`, `size_before`, ...); alerts contain `syscheck`. Start and end messages of a scan
 are no events. The text format of agents before 3.11 is refused.
-Source: spec/analysis.md 18.1; spec/analysis-3-outputs.md 7.2.
+Source: docs/protocol/alerts.md 7.2.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from garrison.analysis.modules.module_json import (
 from garrison.core.log import FOREIGN_BYTES, printable
 
 MAX_PATH_BYTES = 756
-"""Length of a path in the log, fixed by the specification; longer ones lose their middle."""
+"""Length of a path in the log, as in 4.x; longer ones lose their middle."""
 _CUT = " [...] "
 _INDEX_FROM_VERSION = 3.0
 

@@ -3,7 +3,7 @@
     {"type":"dbsync_ports","operation":"INSERTED","data":{"local_port":4444,"protocol":"tcp",...}}
 
 The known columns of a table become fields with the table's prefix, in a fixed order; other columns are ignored.
-Source: spec/analysis.md 18.3; spec/analysis-3-outputs.md 7.5.
+Source: docs/protocol/alerts.md 7.5.
 """
 
 from __future__ import annotations

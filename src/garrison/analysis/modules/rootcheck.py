@@ -2,8 +2,7 @@
 
     System Audit: CIS - Test check {CIS: 1.1.1 RHEL7} {PCI_DSS: 2.2}. File: /etc/fstab. Reference: http://x .
 
-`if_fts` matches the first time that an agent sends a text. Source: spec/analysis.md 18.2; spec/analysis-3-outputs.md
-7.3.
+`if_fts` matches the first time that an agent sends a text. Source: docs/protocol/alerts.md 7.3.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Names for the numeric codes in Windows audit policy events.
 
-Source: spec/analysis.md 18.5.
+Source: docs/protocol/alerts.md 7.6.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@
 
 This JSON becomes the event's log; its members become the fields. The XML comes from a peer, so document types and
 entities are refused, and levels and elements are bounded.
-Source: spec/analysis.md 18.5; spec/analysis-3-outputs.md 7.6.
+Source: docs/protocol/alerts.md 7.6.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@ r"""Patterns of all languages, compiled from their texts. Pure.
 
     compile_pattern(rb"^user (\w+)", OSREGEX).extract(subject)
 
-Source: spec/analysis.md 5; spec/analysis-1-decoding.md 3.
+Source: docs/protocol/decoding.md 3.
 """
 
 from __future__ import annotations

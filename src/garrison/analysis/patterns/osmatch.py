@@ -3,7 +3,7 @@
     ^root$|admin|!x        alternatives by `|`, no escapes; `^` starts with, `$` ends with, both: equal
     !^root                 a leading `!` negates the whole pattern
 
-ASCII letters match in both cases. Source: spec/analysis.md 5.1, 5.2; spec/analysis-1-decoding.md 3.1.
+ASCII letters match in both cases. Source: docs/protocol/decoding.md 3.1.
 """
 
 from __future__ import annotations

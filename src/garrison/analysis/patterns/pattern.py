@@ -4,7 +4,7 @@
     pattern.find(subject)      index of the last matched byte, None without a match
     pattern.extract(subject)   the match with its captures
 
-Source: spec/analysis.md 5; spec/analysis-1-decoding.md 3.
+Source: docs/protocol/decoding.md 3.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Patterns of the language PCRE2. Pure.
 
-Source: spec/analysis.md 5.5; docs/decisions/008-pattern-engines.md.
+Source: docs/protocol/decoding.md 3.6; docs/decisions/008-pattern-engines.md.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """OS_Regex patterns: equivalent regular expressions where they are proven, else the walk of `osregex`. Pure.
 
-Source: spec/analysis.md 5.3, 5.4; docs/decisions/008-pattern-engines.md.
+Source: docs/protocol/decoding.md 3.2, 3.3; docs/decisions/008-pattern-engines.md.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@
 
 An event gets MAX_S of wall time, and after that MAX_S of processor time. The second part keeps a suspended or busy
 machine from stopping searches. Usual logs need tens of microseconds, so the limit does not change their verdicts.
-A process analyzes one event at a time. Source: spec/analysis.md 5.5 (a limit that is reached is no match).
+A process analyzes one event at a time. Source: docs/protocol/decoding.md 3.6 (a limit that is reached is no match).
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
     key:value            "key with : in it":"value"        the first of equal keys counts
 
-Source: spec/analysis.md 4.1, 9.3.
+Source: docs/protocol/rules.md 6.1, 6.2.
 """
 
 from __future__ import annotations

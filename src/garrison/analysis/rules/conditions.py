@@ -1,6 +1,6 @@
 """The stateless conditions of rules, as tests of an event. Pure.
 
-Source: spec/analysis.md 5.6, 9.2, 9.4.
+Source: docs/protocol/rules.md 2.3, 7.2.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
     User $(dstuser) logged in from $(srcip)
 
-Source: spec/analysis.md 13.4.
+Source: docs/protocol/rules.md 2.4.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from garrison.analysis.event import STATIC_FIELDS, Event
 from garrison.analysis.rules.conditions import Value, dynamic, static
 
 MAX_BYTES = 1024
-"""Length of a filled description, fixed by the specification: above it the template is shown."""
+"""Length of a filled description, as in 4.x: above it the template is shown."""
 
 
 def compile_description(text: bytes) -> Callable[[Event], bytes]:

@@ -1,6 +1,6 @@
 """A rule while its elements are read: collects repeated elements and checks the whole rule at the end. Pure.
 
-Source: spec/analysis-2-rules.md 2.2, 2.4.
+Source: docs/protocol/rules.md 2.2, 2.4.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _NUMBER = re.compile(rb"[0-9]+")
 #     <mitre> <tacticID>TA0006</tacticID> <techniqueID>T1110</techniqueID> </mitre>
 #
 # An invalid block is left out with a warning. If a rule has both forms, the ids are left out.
-# Source: spec/analysis-2-rules.md 2.4.
+# Source: docs/protocol/rules.md 2.4.
 
 _PAIR = "<tacticID>TA0006</tacticID> <techniqueID>T1110</techniqueID>"
 _FORMS = f"use <id>T1110</id>, or one {_PAIR}"

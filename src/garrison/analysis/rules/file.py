@@ -3,7 +3,7 @@
     <group name="sshd,"> <rule id="100001" level="5"> <match>failed</match> <description>x</description> </rule>
     </group>
 
-Source: spec/analysis.md 9; spec/analysis-2-rules.md 1.4, 1.5, 2.1.
+Source: docs/protocol/rules.md 1.4, 1.5, 2.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Most elements may occur several times: `<match>a|</match> <match>b</match>`. Their texts are joined without a separator,
 and the last `type` and `negate` count.
-Source: spec/analysis-2-rules.md 2.2 to 2.4, 5.5; spec/analysis.md 9.2, 9.3.
+Source: docs/protocol/rules.md 2.2 to 2.4, 5.5, 6.2.
 """
 
 from __future__ import annotations

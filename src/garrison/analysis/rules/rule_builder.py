@@ -1,6 +1,6 @@
 """Builds a rule from its parsed text: output data, tests and search. `tree` decides its position. Pure.
 
-Source: spec/analysis.md 9, 10.1; spec/analysis-2-rules.md 6.2, 8.
+Source: docs/protocol/rules.md 2, 3.3, 6.2, 8.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from garrison.analysis.rules.text import ListCondition, RuleText
 from garrison.analysis.source import Thresholds
 
 MAX_EFFECTIVE_LISTS = 2
-"""Effective `<list>` elements of a rule, fixed by the specification."""
+"""Effective `<list>` elements of a rule, as in 4.x."""
 _LEVEL_ZERO = 9_900
 
 
@@ -125,7 +125,7 @@ def weight(text: RuleText) -> int:
 def _flags(text: RuleText, thresholds: Thresholds) -> set[str]:
     """Return the options in effect, including `log` and `mail`.
 
-    The options apply in order. An option that removes `log` or `mail` also removes `no_counter`, as specified.
+    The options apply in order. An option that removes `log` or `mail` also removes `no_counter`, as in 4.x.
     """
     flags: set[str] = set()
     if text.level >= thresholds.log_alert_level:

@@ -1,6 +1,6 @@
 """One parsed `<rule>`, before it has a position in the tree. Values only.
 
-Source: spec/analysis.md 9; spec/analysis-2-rules.md 2.
+Source: docs/protocol/rules.md 2.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Builds the rule tree from parsed rules in loading order, and links composite rules to the events they count. Pure.
 
-Source: spec/analysis.md 10; spec/analysis-2-rules.md 3.
+Source: docs/protocol/rules.md 3.
 """
 
 from __future__ import annotations
@@ -299,7 +299,7 @@ class TreeBuilder:
     def link(self) -> None:
         """Set the windows that each rule feeds, after all rules are added.
 
-        By the specification, a rule that is counted by its id no longer counts for a group. This holds within the site's
+        In 4.x, a rule that is counted by its id no longer counts for a group. This holds within the site's
         rules and within the starter's, so that neither can switch off a count of the other.
         """
         for rule in self.rules:

@@ -1,7 +1,7 @@
 """The API's lists of host states, with the SQL of each field. Pure.
 
 In this SQL, `r` is the row of one host and `c` is its shared content (see `hosts.schema`). `:at` is the asked moment.
-Source: spec/states.md 4.
+Source: docs/protocol/host-states.md 4.
 """
 
 from __future__ import annotations

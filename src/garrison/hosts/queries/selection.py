@@ -1,4 +1,7 @@
-"""The conditions of a call as SQL. Pure. A caller's values are always bound. Source: spec/api.md 1.6, 1.7."""
+"""The conditions of a call as SQL. Pure. A caller's values are always bound.
+
+Source: docs/protocol/http-api.md 1.6, 1.7.
+"""
 
 from __future__ import annotations
 

@@ -3,7 +3,7 @@
     agent    begin, end, SHA-1 over the row checksums in the order of the keys' bytes
     manager  nothing if it is equal; `no_data` for all rows of the range; `checksum_fail` for a check of each half
 
-Source: spec/states.md 2.2; vectors states/.
+Source: docs/protocol/host-states.md 2.2.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
     5 synchronization   8 file integrity   9 rootcheck   d inventory   e CIS-CAT   p configuration assessment
 
 Rows of a protocol without checksums get their scan's id as their checksum, so that the end of the scan finds the old
-ones. Source: spec/states.md 1, 2.1 and 5; vectors states/.
+ones. Source: docs/protocol/host-states.md 1, 2.1, 5.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Subjects and bodies of mails. They keep the words of 4.x, because mail filters look for them. Pure.
 
-Source: spec/analysis-3-outputs.md 6.3.
+Source: docs/protocol/alerts.md 6.3.
 """
 
 from __future__ import annotations
