@@ -1,4 +1,4 @@
-"""Every operation of the API. Source: spec/api.md 2.12, appendix A."""
+"""Every operation of the API. Source: docs/protocol/http-api.md 2.15, 3."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Answers requests: checks the session and the form, calls the page's handler, and shows faults as pages.
 
-Without a log-in, only the log-in page and the assets are available. Source: spec/api.md 5.2.
+Without a log-in, only the log-in page and the assets are available. See docs/decisions/021-the-console.md.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Language and time zone of a reader, and the format of texts, numbers and times. Pure except for its catalogs.
 
-Source: spec/api.md 5.13.
+See docs/console.md, "Languages".
 """
 
 from __future__ import annotations

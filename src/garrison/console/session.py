@@ -1,7 +1,8 @@
 """Sessions of logged-in users: the browser has an opaque cookie, and the server has the API token. Pure but for memory.
 
 A session ends after `IDLE_S` without a request, with its token, and with the node. There are at most `MAX_SESSIONS`,
-and `MAX_OF_USER` of one user. The session with the oldest request is removed first. Source: spec/api.md 5.2.
+and `MAX_OF_USER` of one user. The session with the oldest request is removed first.
+See docs/decisions/021-the-console.md.
 """
 
 from __future__ import annotations

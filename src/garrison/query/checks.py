@@ -1,4 +1,4 @@
-"""The meaning of a clause, from its dialect and the type of its field. Pure. Source: spec/api.md 1.7."""
+"""The meaning of a clause, from its dialect and the type of its field. Pure. Source: docs/protocol/http-api.md 1.7."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The parameter `q` of a list: the types of its fields, and the numbers of its errors. Pure. Source: spec/api.md 1.7."""
+"""The parameter `q` of a list: the types of its fields, and the numbers of its errors. Pure.
+
+Source: docs/protocol/http-api.md 1.7.
+"""
 
 from __future__ import annotations
 

@@ -7,7 +7,7 @@
 
 The lists of 4.x know only a part of this; see `Dialect`. Nodes send the tree to each other, so its tags and members
 must stay. A node of 0.3.0 refuses the operators and the tag that it lacks, and the search then names that node.
-Source: spec/api.md 1.7.
+Source: docs/protocol/http-api.md 1.7.
 """
 
 from __future__ import annotations

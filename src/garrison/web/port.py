@@ -1,7 +1,7 @@
 """A port that speaks HTTP/1.1: uvicorn's protocol plus the limits that it lacks.
 
 The port limits the time for a request's head, silent connections, closing connections, and connections per address.
-Source: spec/api.md 1.1, 1.11; security classes T4, T10.
+Source: docs/protocol/http-api.md 1.1, 1.11; security classes T4, T10.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The operations that add and delete agents and change their groups. Source: spec/api.md 2.2."""
+"""The operations that add and delete agents and change their groups. Source: docs/protocol/http-api.md 2.2."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The operations that send commands or questions to agents. Source: spec/api.md 2.2."""
+"""The operations that send commands or questions to agents. Source: docs/protocol/http-api.md 2.2."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The filters of lists of agents. Pure. Source: spec/api.md 2.2."""
+"""The filters of lists of agents. Pure. Source: docs/protocol/http-api.md 2.2."""
 
 from __future__ import annotations
 

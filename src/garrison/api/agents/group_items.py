@@ -1,4 +1,4 @@
-"""The JSON objects of groups. Source: spec/api.md 2.3."""
+"""The JSON objects of groups. Source: docs/protocol/http-api.md 2.3."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The operations on groups and their files. Source: spec/api.md 2.3."""
+"""The operations on groups and their files. Source: docs/protocol/http-api.md 2.3."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The JSON objects of agents, their fields, and the filters of lists. Pure.
 
-Source: spec/api.md 1.13, 2.2.
+Source: docs/protocol/http-api.md 1.13, 2.2.
 """
 
 from __future__ import annotations

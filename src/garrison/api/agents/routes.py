@@ -1,4 +1,4 @@
-"""The operations under /agents, /groups and /overview. Source: spec/api.md 2.2, 2.3, 2.8, appendix A."""
+"""The operations under /agents, /groups and /overview. Source: docs/protocol/http-api.md 2.2, 2.3, 2.8, 3."""
 
 from __future__ import annotations
 

@@ -5,7 +5,7 @@
                   {"error":1,"data":{},"message":"Statistics unavailable"}
 
 The log collector sends many files in pages: `getstate next` requests the next one while `remaining` is true. With
-`json_updated` the numbers have changed, and the pages begin again. Source: spec/agent-channel.md 7.1, captures.
+`json_updated` the numbers have changed, and the pages begin again. Source: docs/protocol/agent-channel.md 7.1.
 """
 
 from __future__ import annotations

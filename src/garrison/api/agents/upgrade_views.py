@@ -1,4 +1,4 @@
-"""The operations on remote upgrades and their tasks. Source: spec/api.md 2.10.
+"""The operations on remote upgrades and their tasks. Source: docs/protocol/http-api.md 2.13.
 
 Garrison sends no packages to agents. Each order fails for each agent with code 1731, so no task ever exists.
 """

@@ -1,4 +1,4 @@
-"""The operations that read agents. Source: spec/api.md 2.2, 2.8."""
+"""The operations that read agents. Source: docs/protocol/http-api.md 2.2, 2.8."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""`POST /events` and OTLP: logs of other systems enter the called node's analysis. Source: spec/api.md, POST /events."""
+"""`POST /events` and OTLP: logs of other systems enter the called node's analysis.
+
+Source: docs/protocol/http-api.md 2.12.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Hands the events of `POST /events` and OTLP to this node's analysis. Source: spec/api.md, POST /events."""
+"""Hands the events of `POST /events` and OTLP to this node's analysis. Source: docs/protocol/http-api.md 2.12."""
 
 from __future__ import annotations
 

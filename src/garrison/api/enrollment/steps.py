@@ -4,7 +4,7 @@
     garrison   install, enroll and start our own agent
     key        give an agent that is already registered its key
 
-Source: spec/agent-channel.md 2 (enrollment), 8.1 (the agent tries its servers in order). The variables are those that the
+Source: docs/protocol/agent-channel.md 2, 8.1 (the agent tries its servers in order). The variables are those that the
 packages of 4.x read: a list of managers with commas, and one port for all of them.
 """
 

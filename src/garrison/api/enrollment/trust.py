@@ -1,8 +1,9 @@
 """The certificates that an agent needs to enroll with this cluster alone, or the reason why there are none. Pure.
 
 An agent with such certificates accepts a manager when one of them signed the manager's certificate, and when this one
-names the address that the agent uses (spec/agent-channel.md 2.2). Each node reports whether that is true. An address that
-belongs to no node, such as a balancer's, may lead to any node. Then all nodes must pass, or some agents would be refused.
+names the address that the agent uses (docs/protocol/agent-channel.md 2.2). Each node reports whether that is true. An
+address that belongs to no node, such as a balancer's, may lead to any node. Then all nodes must pass, or some agents
+would be refused.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The operations under /syscollector, /syscheck, /rootcheck, /sca, /ciscat and /experimental.
 
-Source: spec/api.md 2.10, 2.11, appendix A; spec/states.md 4.
+Source: docs/protocol/http-api.md 2.10, 3; docs/protocol/host-states.md 4.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The operations of 4.x on host states. Source: spec/api.md 2.10, 2.11; spec/states.md 4."""
+"""The operations of 4.x on host states. Source: docs/protocol/http-api.md 2.10; docs/protocol/host-states.md 4."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Processes one API request, in the order of spec/api.md 1.5 rule 11.
+"""Processes one API request, in the order of docs/protocol/http-api.md 1.5, rule 11.
 
 route (404, 405) -> token (401) -> block list and rate (403, 429) -> size (413)
 -> parameters and body (400, 406, 415) -> rights (403) -> action

@@ -1,7 +1,7 @@
 """The API's error codes with their HTTP status and text. Pure.
 
-One line for each code: `code status text`. The status `-` marks codes that only appear in a list of failures. Source:
-spec/api.md appendix B; the texts are our own.
+One line for each code: `code status text`. The status `-` marks codes that only appear in a list of failures.
+Source: docs/protocol/http-api.md 4; the texts are our own.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
     {"data": {"affected_items": [...], "total_affected_items": n, "total_failed_items": n, "failed_items": [...]},
      "message": "...", "error": 0 | 1 | 2}
 
-Source: spec/api.md 1.9.
+Source: docs/protocol/http-api.md 1.9.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The API's error type, and the conversion of other errors to it. Pure.
 
 A business error has a number (`error` in the body); an error of form (schema) has none. Clients tell the two apart by
-this. Source: spec/api.md 1.8, 1.10.
+this. Source: docs/protocol/http-api.md 1.8, 1.10.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The formats of parameter values, by name. Pure.
 
-Every format is a regular expression over the whole value. The names come from spec/api.md 1.8, because error messages
-contain them. No expression has two ways to match the same text, so none backtracks for long.
+Every format is a regular expression over the whole value. The names come from docs/protocol/http-api.md 1.8, because
+error messages contain them. No expression has two ways to match the same text, so none backtracks for long.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The API's port: reads requests for the application and sends its answers. Source: spec/api.md 1.1, 1.11."""
+"""The API's port: reads requests for the application and sends its answers.
+
+Source: docs/protocol/http-api.md 1.1, 1.11.
+"""
 
 from __future__ import annotations
 

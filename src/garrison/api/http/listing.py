@@ -3,7 +3,7 @@
     found = arranged(items, options, shape)        # -> ListPage(items, total)
 
 Only the items of the page become JSON objects. Before that, single fields are read from the items as they are. An
-`ItemTable` has faster ways of its own. Source: spec/api.md 1.6.
+`ItemTable` has faster ways of its own. Source: docs/protocol/http-api.md 1.6.
 """
 
 from __future__ import annotations

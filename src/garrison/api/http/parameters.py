@@ -1,7 +1,7 @@
 """Parameters of a call, declared as data and checked in one place. Pure.
 
 An undeclared name is refused. A list is one value with commas or a repeated name. A value of the wrong form is an
-error without a number. Source: spec/api.md 1.5, 1.6, 1.8.
+error without a number. Source: docs/protocol/http-api.md 1.5, 1.6, 1.8.
 """
 
 from __future__ import annotations

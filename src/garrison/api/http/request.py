@@ -1,4 +1,4 @@
-"""Reads the parts of an API request: credentials, query and body. Pure. Source: spec/api.md 1.3, 1.5."""
+"""Reads the parts of an API request: credentials, query and body. Pure. Source: docs/protocol/http-api.md 1.3, 1.5."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
 """The settings in `api.yaml` and `security.yaml`. Pure.
 
-Every key has a default; an unknown key is a fault. Source: spec/api.md 1.2. Our own keys: `access.trusted_proxies`,
+Every key has a default; an unknown key is a fault. Our own keys: `access.trusted_proxies`,
 `access.legacy_global_counter`, `console`, `compat.lenient`, `compat.api_version`.
+Source: docs/protocol/http-api.md 1.2.
 """
 
 from __future__ import annotations

@@ -79,7 +79,10 @@ def _fault(path: Path, found: str, expected: str, line: int = 0) -> Diagnostic:
 
 
 def ensure_certificate(root: Path, settings: ApiSettings, now: datetime) -> tuple[Path, Path]:
-    """The paths of certificate and key; both are created (mode 0400) when neither exists. Source: spec/api.md 1.1."""
+    """The paths of certificate and key; both are created (mode 0400) when neither exists.
+
+    Source: docs/protocol/http-api.md 1.1.
+    """
     folder = root / FOLDER / "ssl"
     certificate, key = folder / settings.get("https.cert"), folder / settings.get("https.key")
     if not certificate.exists() and not key.exists():

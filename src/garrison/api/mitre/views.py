@@ -1,4 +1,4 @@
-"""The operations under /mitre. Source: spec/api.md 2.11; the fields are those of 4.14.7."""
+"""The operations under /mitre. Source: docs/protocol/http-api.md 2.14; the fields are those of 4.14.7."""
 
 from __future__ import annotations
 

@@ -2,7 +2,7 @@
 
     2026/03/01 08:15:30 wazuh-remoted: INFO: text     (the host's local time)
 
-A line without this beginning continues the line before it. Source: spec/api.md 2.5.
+A line without this beginning continues the line before it. Source: docs/protocol/http-api.md 2.5.
 """
 
 from __future__ import annotations

@@ -4,7 +4,8 @@
     # TYPE garrison_events_total counter
     garrison_events_total{stage="received"} 340.0
 
-Label values come from our code or from the operator, and are escaped all the same. Source: spec/api.md 2.12.
+Label values come from our code or from the operator, and are escaped all the same.
+Source: docs/protocol/http-api.md 2.15.
 """
 
 from __future__ import annotations

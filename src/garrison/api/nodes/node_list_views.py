@@ -1,4 +1,4 @@
-"""The operations on several nodes and on the cluster's state. Source: spec/api.md 2.1, 2.4."""
+"""The operations on several nodes and on the cluster's state. Source: docs/protocol/http-api.md 2.1, 2.4."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The operations under /, /cluster and /manager. Source: spec/api.md 2.1, 2.4, 2.5, appendix A."""
+"""The operations under /, /cluster and /manager. Source: docs/protocol/http-api.md 2.1, 2.4, 2.5, 3."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from garrison.api.rpc import (
 )
 from garrison.core.rpc import Request
 
-# Sections of `ossec.conf` that the API accepts. Source: spec/api.md 2.4.
+# Sections of `ossec.conf` that the API accepts. Source: docs/protocol/http-api.md 2.4.
 
 SECTIONS = tuple(
     "active-response agentless alerts auth client client_buffer cluster command email_alerts global integration "

@@ -1,4 +1,7 @@
-"""The operations on nodes: /manager for the one that was asked, /cluster for any. Source: spec/api.md 2.1, 2.4, 2.5."""
+"""The operations on nodes: /manager for the one that was asked, /cluster for any.
+
+Source: docs/protocol/http-api.md 2.1, 2.4, 2.5.
+"""
 
 from __future__ import annotations
 

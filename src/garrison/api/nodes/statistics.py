@@ -1,7 +1,7 @@
 """Events and alerts of a node by hour, and the figures of the 4.x daemons. Pure.
 
 The last MAX_HOURS hours are kept in memory until the node stops. Alerts are not counted by rule, so `alerts` of an hour
-is empty. Source: spec/api.md 2.5.
+is empty. Source: docs/protocol/http-api.md 2.5.
 """
 
 from __future__ import annotations

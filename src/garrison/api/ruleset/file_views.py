@@ -1,4 +1,4 @@
-"""The operations that read, upload and delete one file of the ruleset. Source: spec/api.md 2.6."""
+"""The operations that read, upload and delete one file of the ruleset. Source: docs/protocol/http-api.md 2.6."""
 
 from __future__ import annotations
 

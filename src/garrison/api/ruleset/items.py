@@ -1,6 +1,6 @@
 """The JSON objects of rules, decoders and lists, read from their files. Pure.
 
-Source: spec/api.md 2.6.
+Source: docs/protocol/http-api.md 2.6.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The operations on the log test. Source: spec/api.md 2.7."""
+"""The operations on the log test. Source: docs/protocol/http-api.md 2.7."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The operations under /rules, /decoders, /lists and /logtest. Source: spec/api.md 2.6, 2.7, appendix A."""
+"""The operations under /rules, /decoders, /lists and /logtest. Source: docs/protocol/http-api.md 2.6, 2.7, 3."""
 
 from __future__ import annotations
 

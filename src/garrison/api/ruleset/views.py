@@ -1,4 +1,4 @@
-"""The operations on rules, decoders, lists and their files. Source: spec/api.md 2.6."""
+"""The operations on rules, decoders, lists and their files. Source: docs/protocol/http-api.md 2.6."""
 
 from __future__ import annotations
 

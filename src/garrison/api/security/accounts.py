@@ -1,6 +1,6 @@
 """Checks passwords and tokens of callers. A bounded pool of threads checks the passwords.
 
-Source: spec/api.md 1.3; security classes T5, T10.
+Source: docs/protocol/http-api.md 1.3; security classes T5, T10.
 """
 
 from __future__ import annotations

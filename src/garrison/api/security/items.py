@@ -1,4 +1,4 @@
-"""The JSON objects of users, roles, policies and security rules. Pure. Source: spec/api.md 2.10."""
+"""The JSON objects of users, roles, policies and security rules. Pure. Source: docs/protocol/http-api.md 2.9."""
 
 from __future__ import annotations
 

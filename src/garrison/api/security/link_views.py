@@ -1,4 +1,4 @@
-"""The operations that link users, roles, policies and security rules. Source: spec/api.md 2.10."""
+"""The operations that link users, roles, policies and security rules. Source: docs/protocol/http-api.md 2.9."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The operations under /security. Source: spec/api.md appendix A."""
+"""The operations under /security. Source: docs/protocol/http-api.md 3."""
 
 from __future__ import annotations
 

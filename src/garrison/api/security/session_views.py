@@ -1,4 +1,7 @@
-"""The operations on the caller's account, sessions and the security configuration. Source: spec/api.md 1.3, 2.10."""
+"""The operations on the caller's account, sessions and the security configuration.
+
+Source: docs/protocol/http-api.md 1.3, 2.9.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The operations on users, roles, policies and security rules. Source: spec/api.md 1.3, 1.4, 2.10."""
+"""The operations on users, roles, policies and security rules. Source: docs/protocol/http-api.md 1.3, 1.4, 2.9."""
 
 from __future__ import annotations
 

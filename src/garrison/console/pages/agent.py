@@ -1,4 +1,4 @@
-"""One agent: state, groups, running configuration, alerts and actions. Source: spec/api.md 5.5."""
+"""One agent: state, groups, running configuration, alerts and actions."""
 
 from __future__ import annotations
 

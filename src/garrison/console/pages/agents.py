@@ -1,4 +1,4 @@
-"""The list of agents: filters, CSV files, and orders to many agents. Source: spec/api.md 5.5."""
+"""The list of agents: filters, CSV files, and orders to many agents."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Search and export of alerts and events, and the live stream. Source: spec/api.md 5.8."""
+"""Search and export of alerts and events, and the live stream."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Enrollment of agents: commands to copy, manual keys, and the newest agents. Source: spec/api.md 5.6."""
+"""Enrollment of agents: commands to copy, manual keys, and the newest agents."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Groups, and the editor of their agent.conf. Source: spec/api.md 5.7."""
+"""Groups, and the editor of their agent.conf."""
 
 from __future__ import annotations
 

@@ -22,7 +22,7 @@ REFUSALS = {
     "(1408)": "address",
     "counters that were used before": "counter",
 }
-"""Causes by a part of a node's log line. Source: spec/agent-channel.md 9."""
+"""Causes by a part of a node's log line. Source: docs/protocol/agent-channel.md 9."""
 STATUS_CODES = {1: "version", 2: "version", 3: "stopped"}
 
 

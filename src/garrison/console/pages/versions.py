@@ -1,4 +1,4 @@
-"""Earlier versions of shared files, and their restoration. Source: spec/api.md 5.7.
+"""Earlier versions of shared files, and their restoration.
 
     /files/versions?file=etc/shared/web/agent.conf&version=9f86d0...
 

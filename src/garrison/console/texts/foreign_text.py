@@ -1,7 +1,7 @@
 """Reads logs in another encoding than UTF-8 for display. Stored data does not change. Pure.
 
 The API returns a byte that is not UTF-8 as half of a surrogate pair (0xD6 as U+DCD6), so that the original bytes can be
-restored. Source: spec/api.md 5.13.
+restored. See docs/console.md, "Languages".
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Finds a rule in the text of its file, and makes a copy that overwrites it. Pure.
 
 Rule files are not valid XML (several roots, unescaped characters). The text is therefore searched, not parsed.
-Source: spec/analysis-2-rules.md 1, 2.
+Source: docs/protocol/rules.md 1, 2.
 """
 
 from __future__ import annotations

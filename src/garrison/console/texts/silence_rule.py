@@ -1,7 +1,7 @@
 """Writes the rule that silences another rule for a host, an address, a user or a log location. Pure.
 
 The new rule is a child with level 1 and `no_log`. A child of level 0 would be tried first and hide its more severe
-siblings too. Source: spec/analysis-2-rules.md 3.
+siblings too. Source: docs/protocol/rules.md 3.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Roles and their rights. The user chooses actions, and the console writes the policies. Source: spec/api.md 1.4."""
+"""Roles and their rights. The user chooses actions, and the console writes the policies.
+
+Source: docs/protocol/http-api.md 1.4.
+"""
 
 from __future__ import annotations
 

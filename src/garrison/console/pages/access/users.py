@@ -1,4 +1,4 @@
-"""The users of the API and of the console. Source: spec/api.md 2.10."""
+"""The users of the API and of the console. Source: docs/protocol/http-api.md 2.9."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Differences between nodes, and the versions of the pushed configuration. Source: spec/api.md 5.11."""
+"""Differences between nodes, and the versions of the pushed configuration."""
 
 from __future__ import annotations
 

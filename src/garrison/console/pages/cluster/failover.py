@@ -1,4 +1,4 @@
-"""Terms of the masters, drained nodes, and agents by node. Source: spec/api.md 5.10, with elections."""
+"""Terms of the masters, drained nodes, and agents by node."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""All nodes, and one node with its state, log and actions. Source: spec/api.md 5.4."""
+"""All nodes, and one node with its state, log and actions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The first page: attacks, then problems, nodes, agents and events of the cluster. Source: spec/api.md 5.3."""
+"""The first page: attacks, then problems, nodes, agents and events of the cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The kinds of items on a host, with the columns of their tables. Pure. Source: spec/states.md 4."""
+"""The kinds of items on a host, with the columns of their tables. Pure. Source: docs/protocol/host-states.md 4."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The log test. Source: spec/api.md 5.9."""
+"""The log test."""
 
 from __future__ import annotations
 

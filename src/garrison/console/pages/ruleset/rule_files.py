@@ -1,4 +1,4 @@
-"""Files of rules, decoders and lists, with an editor. Source: spec/api.md 5.9.
+"""Files of rules, decoders and lists, with an editor.
 
     /rules/files/rules/local_rules.xml?folder=etc/rules&copy=5710&of=0095-sshd_rules.xml&in=ruleset/rules
 

@@ -1,4 +1,4 @@
-"""Lists of rules, decoders and CDB lists, and the page of one rule. Source: spec/api.md 5.9."""
+"""Lists of rules, decoders and CDB lists, and the page of one rule."""
 
 from __future__ import annotations
 
