@@ -1,7 +1,7 @@
 """Changes of the API's security data: each function takes one value and returns the next. Pure.
 
 A failure for one of several items goes into `failures`; a fault that ends the call is raised. Tokens end when their
-user loses a right. Source: spec/api.md 2.10.
+user loses a right. Source: docs/protocol/http-api.md 2.9.
 """
 
 from __future__ import annotations

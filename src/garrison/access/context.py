@@ -6,7 +6,7 @@
     {"MATCH$": {...}}, {"FIND$": {...}}   the same; lists must be equal as a whole rather than contained
 
 Text that begins with `r'` and ends with `'` is a pattern, which must match from the text's beginning. The regex engine
-takes linear time, so that no pattern can block the node. Source: spec/api.md 1.3, 2.10.
+takes linear time, so that no pattern can block the node. Source: docs/protocol/http-api.md 1.3, 2.9.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Changes of the links between users, roles, policies and security rules. Pure. Source: spec/api.md 2.10."""
+"""Changes of the links between users, roles, policies and security rules. Pure. Source: docs/protocol/http-api.md 2.9."""
 
 from __future__ import annotations
 

@@ -2,7 +2,7 @@
 
 The value is sent and stored as one document, so that each node has all of a change or nothing. `generation` ends tokens:
 a change of a user, a role or the configuration invalidates all tokens that depend on it, on every node, whatever the
-clocks show. Source: spec/api.md 1.3, 1.4, 2.10.
+clocks show. Source: docs/protocol/http-api.md 1.3, 1.4, 2.9.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Passwords of the API's users: rules for new ones, and their hashes. Pure.
 
 Hashes have the format `scrypt$14$8$1$<salt>$<digest>` (cost as a power of two, block size, parallelism; base64).
-Source: spec/api.md 1.3 (5007, 5009), 5.14.
+Source: docs/protocol/http-api.md 1.3.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Resources have the format `type:attribute:value`; with `&`, both parts must match. Later policies override earlier
 ones. The mode `white` denies everything that no policy allows; `black` allows everything that no policy denies.
-Source: spec/api.md 1.4.
+Source: docs/protocol/http-api.md 1.4.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Actions, resources, and the built-in roles and policies. Data.
 
-Source: spec/api.md 1.4. The descriptions are our own, and so is `agent:read_key`: in 4.x, `agent:read` shows the keys
-too.
+Source: docs/protocol/http-api.md 1.4. The descriptions are our own, and so is `agent:read_key`: in 4.x, `agent:read`
+shows the keys too.
 """
 
 from __future__ import annotations

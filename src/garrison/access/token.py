@@ -1,7 +1,7 @@
 """The callers' tokens: JWS with ES512, and their key pair. Pure.
 
 `stamp` is the digest of the data behind the token (`model.Security.stamp`). A token with an old stamp is invalid.
-Source: spec/api.md 1.3.
+Source: docs/protocol/http-api.md 1.3.
 """
 
 from __future__ import annotations

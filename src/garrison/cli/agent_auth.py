@@ -3,7 +3,7 @@
     agent-auth -m HOST [-P PASSWORD] [-A NAME] [-G GROUPS] …
 
 Log lines go to standard error and to the home's logs/ossec.log, in the stock format.
-Source: spec/agent-channel.md 2.10 (flags, lines, exit codes); captures enroll-*.json.
+Source: docs/protocol/agent-channel.md 2.10 (flags, lines, exit codes).
 """
 
 from __future__ import annotations

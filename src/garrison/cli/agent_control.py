@@ -1,7 +1,7 @@
 """`agent_control`: lists agents and sends them commands.
 
-Source: spec/cluster.md 7.3. A worker of a single master refuses, with the master's address and an exit status other
-than 0. Commands reach the agents of every node, not only those of the master.
+Source: docs/protocol/manager-tools.md 2.3. A worker of a single master refuses, with the master's address and an exit
+status other than 0. Commands reach the agents of every node, not only those of the master.
 """
 
 from __future__ import annotations

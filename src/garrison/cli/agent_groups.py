@@ -1,7 +1,7 @@
 """`agent_groups`: manages groups, their files and their agents. Works on any node.
 
-Source: spec/cluster.md 7.2. The texts are those of the stock tool. Two things differ: a failure returns status 1, and
-`-r -i ID` without a group removes the agent from all its groups.
+Source: docs/protocol/manager-tools.md 2.2. The texts are those of the stock tool. Two things differ: a failure returns
+status 1, and `-r -i ID` without a group removes the agent from all its groups.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """`cluster_control`: shows the nodes, agents and health of the cluster, in the stock format.
 
-Source: spec/cluster.md 7.1. That section lists errors of the reference, which this tool does not repeat: nothing hangs,
-several words after a filter are alternatives, and every error returns a status other than 0.
+Source: docs/protocol/manager-tools.md 2.1. Unlike in the stock tool, nothing hangs, several words after a filter are
+alternatives, and every error returns a status other than 0.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """`garrison-control` (also `wazuh-control`): starts and stops the node or agent of a home folder in the background.
 
-Source: spec/cluster.md 7.5. One process does the work of all stock daemons. The output lists its parts by the names of
-those daemons, because operators know them. The exit status is 0 when every configured part runs.
+Source: docs/protocol/manager-tools.md 2.5. One process does the work of all stock daemons. The output lists its parts
+by the names of those daemons, because operators know them. The exit status is 0 when every configured part runs.
 """
 
 from __future__ import annotations

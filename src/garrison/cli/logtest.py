@@ -6,7 +6,7 @@
     garrison logtest --jsonl --ruleset D   reads {"id", "log", "location", "queue"}, prints {"id", "rule_id", ...}
 
 Without --jsonl all text goes to standard error, as in the stock tool. Each prompt writes one newline to standard output.
-Source: spec/analysis.md 19.2; spec/analysis-3-outputs.md 8.5.
+Source: docs/protocol/alerts.md 8.5.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """`manage_agents`: adds, extracts, lists and removes agents, with flags or from a menu.
 
-Source: spec/cluster.md 7.4. A worker of a single master refuses, with the master's address and a status other than 0.
+Source: docs/protocol/manager-tools.md 2.4. A worker of a single master refuses, with the master's address and a status
+other than 0.
 """
 
 from __future__ import annotations

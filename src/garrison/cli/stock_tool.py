@@ -5,7 +5,7 @@ node carries out the command; a worker then prints its name.
 
     2026/11/25 01:51:24 agent_control: ERROR: text          on standard error, and in logs/ossec.log
 
-Source: spec/cluster.md 7, 7.3.
+Source: docs/protocol/manager-tools.md 2.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Builds the answers to tools. Pure.
 
-Source: spec/cluster.md 7.1 to 7.3 (the output of the tools).
+Source: docs/protocol/manager-tools.md 2.1 to 2.3 (the output of the tools).
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 A node that is configured as `master` is a candidate. The holder of the lease is the master, and every other node is a
 worker.
-Source: spec/cluster.md 1.1, 7.1 (order of the list).
+Source: docs/protocol/manager-tools.md 1.1, 2.1 (order of the list).
 """
 
 from __future__ import annotations

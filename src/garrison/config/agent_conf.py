@@ -5,7 +5,7 @@
 A block counts for an agent when all of its attributes match. A pattern is plain text that may stand anywhere, without
 regard to case. `|` separates alternatives, `^` and `$` anchor them, and `!` at the start negates the pattern. An empty
 alternative matches everything.
-Source: spec/agent-channel.md 6.6.
+Source: docs/protocol/agent-channel.md 6.6.
 """
 
 from __future__ import annotations

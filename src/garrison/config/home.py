@@ -1,6 +1,6 @@
 """The paths in the home folder of a node or an agent. Pure: nothing is opened.
 
-Source: spec/agent-channel.md 1, spec/cluster.md 1.6, 7, 8, spec/analysis.md 15.
+Source: docs/protocol/agent-channel.md 1; docs/protocol/manager-tools.md 3; docs/protocol/alerts.md 1.
 """
 
 from __future__ import annotations

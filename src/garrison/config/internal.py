@@ -2,7 +2,7 @@
 
 The stock file has hundreds of options without effect here, and they are accepted. In the operator's own file
 (`local_internal_options.conf`) each of them is a warning. A value out of range is an error.
-Source: spec/agent-channel.md 8.5.
+Source: docs/protocol/agent-channel.md 8.5.
 """
 
 from __future__ import annotations

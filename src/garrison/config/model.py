@@ -1,7 +1,7 @@
 """The configuration as frozen values. A change replaces the whole value. "(ours)" marks options that stock files lack.
 
-Defaults and ranges: spec/cluster.md 1.1 (`<cluster>`), spec/agent-channel.md 2.6 and 2.8 (`<auth>`), 8 (agent,
-`<remote>`, `<global>`, internal options), spec/analysis.md 4, 13.1, 15, 16.
+Defaults and ranges: docs/protocol/manager-tools.md 1.1; docs/protocol/agent-channel.md 2.6, 2.8, 8;
+docs/protocol/rules.md 1.1, 1.2; docs/protocol/alerts.md 3, 5.
 """
 
 from __future__ import annotations
@@ -409,7 +409,7 @@ class HistoryConfig:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RuleTestConfig:
-    """`<rule_test>`: sessions of the log test. Source: spec/analysis-3-outputs.md 8.4."""
+    """`<rule_test>`: sessions of the log test. Source: docs/protocol/alerts.md 8.4."""
 
     enabled: bool = True
     max_sessions: int = 64

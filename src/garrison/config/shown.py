@@ -1,7 +1,7 @@
 """The running configuration of a node in the form of the stock API. Pure.
 
 Yes and no stay words, and secrets are masked. Parts that Garrison does not have are shown as empty or disabled when
-that is true, and are refused otherwise. Source: spec/api.md 2.2, 2.4.
+that is true, and are refused otherwise. Source: docs/protocol/http-api.md 2.2, 2.4.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Internal options without effect here, with the values of a new 4.x installation. Data.
 
 Programs that read a running configuration (`getconfig internal`) fail when one of these names is missing, so nodes and
-agents include them. Source: vectors/captures/orders-tcp.json, and the stock `etc/internal_options.conf`.
+agents include them. Source: the answers of a stock agent to `getconfig`, and the stock `etc/internal_options.conf`.
 """
 
 from __future__ import annotations

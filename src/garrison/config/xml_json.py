@@ -2,7 +2,7 @@
 
     <localfile><location>/x</location></localfile>    ->  {"localfile": [{"location": "/x"}]}
 
-Values stay texts as in the file. Secrets are masked. Source: spec/api.md 1.4, 2.3, 2.4.
+Values stay texts as in the file. Secrets are masked. Source: docs/protocol/http-api.md 1.4, 2.3, 2.4.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
     2026/11/25 01:51:24 wazuh-remoted: INFO: text          logs/ossec.log
     2026/11/25 01:51:24 INFO: [Master] [Main] text          logs/cluster.log (see `ClusterFormatter`)
 
-Source: spec/agent-channel.md 2.10 and 9.2, spec/cluster.md 8. Local time.
+Source: docs/protocol/agent-channel.md 2.10, 9.2; docs/protocol/manager-tools.md 3. Local time.
 """
 
 from __future__ import annotations

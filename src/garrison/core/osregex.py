@@ -7,7 +7,7 @@ item matches. At most four saved points allow it to resume a repetition. The mod
 expressions that give the same answers faster.
 
 The subject is converted to lower case first. This is safe because literals ignore case, and all classes treat both
-cases alike. Source: spec/analysis.md 5.3, 5.4; spec/analysis-1-decoding.md 3.2, 3.3.
+cases alike. Source: docs/protocol/decoding.md 3.2, 3.3.
 """
 
 from __future__ import annotations

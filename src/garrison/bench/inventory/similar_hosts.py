@@ -1,7 +1,8 @@
 """Similar hosts, made from a scan of this machine.
 
-Each has the numbers of rows of a recorded Debian 12 (spec/states.md 7); the scan is cut or repeated to reach them. Hosts
-differ in every inode and process id, in the version of 2 % of their packages, and in the content of 0.5 % of their files.
+Each has the numbers of rows of a recorded Debian 12 (docs/protocol/host-states.md 6); the scan is cut or repeated to
+reach them. Hosts differ in every inode and process id, in the version of 2 % of their packages, and in the content of
+0.5 % of their files.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 It has no task and no timer; its swarm drives it. It imitates a stock agent in everything that causes work for the
 manager: the started event, the group's files and their checksum in the next keepalive, and answers to requests. After a
 refusal or a lost connection it tries the same manager again, and then the next.
-Source: spec/agent-channel.md 4, 6, 7; pauses as in `agent/session.py`.
+Source: docs/protocol/agent-channel.md 4, 6, 7; pauses as in `agent/session.py`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Enrolls agents over TLS in parallel, and measures the time until a new key works at a node.
 
 Each enrollment has its own connection and full handshake, as with real agents.
-Source: spec/agent-channel.md 2.1, 2.3.
+Source: docs/protocol/agent-channel.md 2.1, 2.3.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The tables that `cluster_control` prints, byte for byte as operators know them. Pure.
 
-Source: spec/cluster.md 7.1. Cells are aligned to the left. Each column, the last one too, is two wider than its longest
-cell.
+Source: docs/protocol/manager-tools.md 2.1. Cells are aligned to the left. Each column, the last one too, is two wider
+than its longest cell.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Clients of the log test: a running node through its socket, or the same sessions in this process.
 
-Source: spec/analysis-3-outputs.md 8.1, 8.2.
+Source: docs/protocol/alerts.md 8.1, 8.2.
 """
 
 from __future__ import annotations

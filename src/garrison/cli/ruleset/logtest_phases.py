@@ -1,6 +1,6 @@
 """The text of the log test: the three phases that operators know. Pure.
 
-Source: spec/analysis-3-outputs.md 8.5.
+Source: docs/protocol/alerts.md 8.5.
 """
 
 from __future__ import annotations

@@ -39,7 +39,10 @@ class _AgentClient(Struct, frozen=True):
 
 
 class _AgentConfig(Struct, frozen=True):
-    """The part of an agent's answer to `getconfig client` that a move needs. Source: spec/agent-channel.md 7.1."""
+    """The part of an agent's answer to `getconfig client` that a move needs.
+
+    Source: docs/protocol/agent-channel.md 7.1.
+    """
 
     client: _AgentClient
 

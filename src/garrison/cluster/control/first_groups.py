@@ -2,7 +2,7 @@
 (`remoted.guess_agent_group`).
 
 An agent that returns to a new registry still has the files of its former groups, and reports their sum.
-Source: spec/agent-channel.md 6.2.
+Source: docs/protocol/agent-channel.md 6.1, 6.2.
 """
 
 from __future__ import annotations

@@ -54,7 +54,7 @@ class Credentials:
 
 
 def is_key(text: str) -> bool:
-    """Return True for a text that can be a cluster's key (spec/cluster.md 1.1)."""
+    """Return True for a text that can be a cluster's key (docs/protocol/manager-tools.md 1.1)."""
     return _KEY.fullmatch(text) is not None
 
 

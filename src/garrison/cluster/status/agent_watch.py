@@ -1,6 +1,6 @@
 """Marks silent agents as disconnected and raises the alerts about them, on the master only.
 
-Source: spec/agent-channel.md 4.6.
+Source: docs/protocol/agent-channel.md 4.6.
 """
 
 from __future__ import annotations

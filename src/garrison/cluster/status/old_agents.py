@@ -1,6 +1,6 @@
 """Removes agents that were disconnected for too long (`monitord.delete_old_agents`, in minutes), on the master only.
 
-Source: spec/agent-channel.md 4.6, 8.5.
+Source: docs/protocol/agent-channel.md 4.6, 8.5.
 """
 
 from __future__ import annotations

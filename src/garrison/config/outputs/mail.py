@@ -1,7 +1,7 @@
 """Reads the mail options of `<global>`, `<email_alerts>` and `<reports>`. Pure.
 
 Each recipient is an output of its own, so that one full mailbox delays no other.
-Source: spec/analysis-3-outputs.md 5, 6.3.
+Source: docs/protocol/alerts.md 5, 6.3.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The sections of an agent's `ossec.conf` (and of a group's `agent.conf`). Pure.
 
-Source: spec/agent-channel.md 8.1 to 8.4.
+Source: docs/protocol/agent-channel.md 8.1 to 8.4.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Texts that operators know from stock managers stay as they are. Unlike there, every `<node>` is used, because the cluster
 survives the loss of one of three nodes. Two nodes are refused, because they survive none.
-Source: spec/cluster.md 1.1 to 1.3.
+Source: docs/protocol/manager-tools.md 1.
 """
 
 from __future__ import annotations

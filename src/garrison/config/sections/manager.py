@@ -1,6 +1,6 @@
 """The sections of a node's `ossec.conf` other than `<cluster>`. Pure.
 
-Source: spec/agent-channel.md 2.6, 2.8, 8.6; spec/analysis.md 4, 13.1, 15, 16.
+Source: docs/protocol/agent-channel.md 2.6, 2.8, 8.6; docs/protocol/rules.md 1.1, 1.2; docs/protocol/alerts.md 3, 5.
 """
 
 from __future__ import annotations

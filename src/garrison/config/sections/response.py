@@ -6,7 +6,7 @@
       <timeout>600</timeout> </active-response>
 
 Agents know this one as `firewall-drop600`. An executable is the path of a file below `active-response/bin`.
-Source: spec/analysis-3-outputs.md 5, 6.1.
+Source: docs/protocol/alerts.md 5, 6.1.
 """
 
 from __future__ import annotations

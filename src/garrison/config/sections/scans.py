@@ -2,7 +2,7 @@
 
 A module runs only when its section exists. Later sections override options and add to lists, so `agent.conf` wins over
 `ossec.conf`. Unknown options are warnings, because the same `agent.conf` also reaches stock agents and Windows.
-Defaults are those of stock agents (spec/states.md 1, 2.3). "(ours)" marks options that stock agents refuse.
+Defaults are those of stock agents (docs/protocol/host-states.md 1, 2.3). "(ours)" marks options that stock agents refuse.
 """
 
 from __future__ import annotations

@@ -96,7 +96,7 @@ class IdentityFiles:
 def derive_authorities(key: str, cluster_name: str) -> Authorities:
     """The authorities of the cluster `cluster_name` with `key`; equal arguments give equal bytes.
 
-    `ConfigError` for a key that is not 32 characters of one byte each (spec/cluster.md 1.1).
+    `ConfigError` for a key that is not 32 characters of one byte each (docs/protocol/manager-tools.md 1.1).
     """
     return Authorities(
         nodes=derive_authority(key, cluster_name),

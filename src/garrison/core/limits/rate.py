@@ -1,7 +1,7 @@
 """Rate limits for each key, such as an address or an agent. Pure; `now` is monotonic seconds.
 
 `RateLimit` is a token bucket, for steady rates. `WindowLimit` counts in windows, as the options of the API promise
-(spec/api.md 1.11). Both bound their number of keys. Source: security classes T8 and T10.
+(docs/protocol/http-api.md 1.11). Both bound their number of keys. Source: security classes T8 and T10.
 """
 
 from __future__ import annotations
