@@ -1,4 +1,4 @@
-"""The ATT&CK names in alerts. Source: spec/analysis-3-outputs.md 2; spec/analysis.md 14."""
+"""The ATT&CK names in alerts. Source: docs/protocol/alerts.md 2."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The alert object: samples of the specification, then names, times, nesting and compliance."""
+"""The alert object: samples of stock managers, then names, times, nesting and compliance."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def _utc(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_sample_of_an_agent() -> None:
-    """Sample 1 of spec/analysis-3-outputs.md 2.6, without its ATT&CK names."""
+    """The first example of docs/protocol/alerts.md 2.6, without its ATT&CK names."""
     log = b"Mar  3 10:00:00 web01 sshd[411]: Failed password for invalid user eve from 203.0.113.9 port 4000 ssh2"
     subject = event(
         at=1795576972.670,

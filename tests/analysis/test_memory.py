@@ -16,7 +16,7 @@ def seen(lab: Lab, *texts: str) -> list[bool]:
 
 
 def test_first_seen() -> None:
-    """Vector of spec/analysis-2-rules.md 5.8: a new address alone is not a first sight, a new user is."""
+    """Example of docs/protocol/rules.md 5.8: a new address alone is not a first sight, a new user is."""
     lab = Lab("", base=SEEN)
     logs = ("user bob from 1.1.1.1", "user bob from 1.1.1.1", "user n from 1.1.1.1", "user n from 2.2.2.2")
     assert seen(lab, *logs, "user bob from 2.2.2.2", "user BOB from 2.2.2.2") == [
@@ -51,7 +51,7 @@ def ids_decoder() -> str:
 
 
 def test_intrusion_alerts_that_begin_alike_are_one() -> None:
-    """Vectors of spec/analysis-1-decoding.md 6: the line is `f  USER      `, three bytes before the user."""
+    """The line is `f  USER      `, with three bytes before the user. Source: docs/protocol/decoding.md 6."""
     base = SEEN.replace('noalert="1">', 'noalert="1"> <category>ids</category>')
     base = base.replace(
         "<program_name>^seen</program_name>", "<category>ids</category> <program_name>^seen</program_name>"
@@ -83,7 +83,7 @@ def test_a_first_seen_line_has_no_newline_and_stays_distinct() -> None:
 
 
 def test_check_diff() -> None:
-    """Vector of spec/analysis-2-rules.md 5.7."""
+    """Source: docs/protocol/rules.md 5.7."""
     lab = Lab(child(101, "<check_diff />", 'level="7" frequency="9"'))
     assert lab.ids("same", "same", "changed", "changed") == [100, 100, 101, 100]
     assert lab.ids("x" * 65_536) == [100]

@@ -1,4 +1,4 @@
-"""Rules that count earlier events: the vectors of spec/analysis-2-rules.md 5 and 9."""
+"""Rules that count earlier events: the examples of docs/protocol/rules.md 5, 9."""
 
 from __future__ import annotations
 
@@ -248,7 +248,7 @@ def test_previous_logs(frequency: int, events: int, expected: tuple[int, ...]) -
 
 @pytest.mark.parametrize(("frequency", "expected"), [(4, 2), (3, 1), (2, 0)])
 def test_expressions_over_earlier_logs(frequency: int, expected: int) -> None:
-    """One log less is shown than for rules counted by id; see spec 5.4."""
+    """One log less is shown than for rules counted by id; see docs/protocol/rules.md 5.4."""
     inside = "<if_sid>100</if_sid><if_matched_regex>^bad \\d+$</if_matched_regex>"
     lab = Lab(rule(101, inside, f'level="10" frequency="{frequency}"'))
     verdicts = [lab.analyze(f"bad {number}") for number in range(frequency)]

@@ -1,4 +1,4 @@
-"""Properties of every operation: the specification, the description, rights, and bad input."""
+"""Properties of every operation: the list of 4.x, the description, rights, and bad input."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
 """The console in a real browser before real nodes: five tasks by keyboard alone, a failover that is watched, and what keeps
-people from using a page. Source: spec/api.md 5.12."""
+people from using a page."""
 
 from __future__ import annotations
 

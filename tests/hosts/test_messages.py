@@ -1,4 +1,4 @@
-"""Older agents and Windows, written from spec/states.md because no recording exists; and hostile messages."""
+"""Older agents and Windows, by docs/protocol/host-states.md because no recording exists; and hostile messages."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Requests and sessions of the log test: each refusal of the specification, and the separate memory of sessions."""
+"""Requests and sessions of the log test: each refusal of 4.x, and the separate memory of sessions."""
 
 from __future__ import annotations
 

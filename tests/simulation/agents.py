@@ -2,7 +2,7 @@
 
 It begins with the first server of its list; after so many failed attempts it takes the next one. A lost connection, the
 end of the stream, a keepalive without an answer and `force_reconnect` lead back to the current one.
-Source: spec/agent-channel.md 4.4.
+Source: docs/protocol/agent-channel.md 4.4.
 """
 
 from __future__ import annotations

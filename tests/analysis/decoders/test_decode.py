@@ -1,4 +1,4 @@
-"""Which decoder a log ends with and what it extracts: the tables of spec/analysis-1-decoding.md 3.6, 4.5 to 4.12, each as seen.
+"""Which decoder a log ends with and what it extracts: the examples of docs/protocol/decoding.md 3.6, 4.5 to 4.12.
 
 Both ways are tried, with the over-all look at the log and without.
 """

@@ -1,4 +1,4 @@
-"""Valid and faulty decoder files, by spec/analysis-1-decoding.md 4.1 to 4.6."""
+"""Valid and faulty decoder files, by docs/protocol/decoding.md 4.1 to 4.6."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Decoders written in code, by the tables of spec/analysis-1-decoding.md 5."""
+"""Decoders written in code, by the tables of docs/protocol/decoding.md 5."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Syslog headers by the tables of spec/analysis-1-decoding.md 2."""
+"""Syslog headers by the tables of docs/protocol/decoding.md 2."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Events of agent modules: samples from the specification, hostile ones, and their results with stock rules."""
+"""Events of agent modules: samples of stock agents, hostile ones, and their results with stock rules."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The pattern languages against the plain walk of the specification, and the cost of hostile texts."""
+"""The pattern languages against the plain walk of docs/protocol/decoding.md 3.3, and the cost of hostile texts."""
 
 from __future__ import annotations
 

@@ -50,7 +50,7 @@ def test_an_inaccurate_rule_comes_last_and_keeps_its_level() -> None:
 
 
 def test_the_worked_example() -> None:
-    """Spec/analysis-2-rules.md 4: level 0 silences its siblings."""
+    """docs/protocol/rules.md 4: level 0 silences its siblings."""
     rules = (
         child(101, "<match>zzz</match>", 'level="9"')
         + child(102, "<match>u=</match>", 'level="0"')

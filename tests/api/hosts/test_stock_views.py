@@ -1,4 +1,4 @@
-"""The lists of 4.x: their form over messages of a stock agent (spec/states.md 4), their options, and time."""
+"""The lists of 4.x: their form (docs/protocol/host-states.md 4) from messages of a stock agent, options, and time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The tables and texts of `cluster_control`, byte for byte (spec/cluster.md 7.1)."""
+"""The tables and texts of `cluster_control`, byte for byte (docs/protocol/manager-tools.md 2.1)."""
 
 from __future__ import annotations
 

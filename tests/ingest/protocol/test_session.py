@@ -1,4 +1,4 @@
-"""The pure session: data and answers in, effects out (spec/agent-channel.md 3.7, 4.1, 9.1)."""
+"""The pure session: data and answers in, effects out (docs/protocol/agent-channel.md 3.7, 4.1, 9.1)."""
 
 from __future__ import annotations
 

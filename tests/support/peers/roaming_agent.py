@@ -1,8 +1,8 @@
-"""A crowd of stock agents with server lists, for tests of whole clusters: each goes its way as the specification says.
+"""A crowd of stock agents with server lists, for tests of whole clusters: each fails over as a stock agent does.
 
 It begins with the first address of its list; after so many failed attempts it takes the next one. A lost connection, the
 end of the stream and `force_reconnect` lead back to the *current* address. Lines that it has not sent wait.
-Source: spec/agent-channel.md 4.4.
+Source: docs/protocol/agent-channel.md 4.4.
 """
 
 from __future__ import annotations

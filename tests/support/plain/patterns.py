@@ -1,6 +1,6 @@
 """A slow and simple implementation of the pattern languages. Tests compare the product with it.
 
-It shares no code with the product. Source: spec/analysis-1-decoding.md 3.1 (OS_Match), 3.2 and 3.3 (OS_Regex).
+It shares no code with the product. Source: docs/protocol/decoding.md 3.1 to 3.3.
 """
 
 from __future__ import annotations
