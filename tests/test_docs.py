@@ -23,6 +23,8 @@ HEADING_LINK = re.compile(r"\[[^\]]*\]\(([^)#\s]*)#([^)\s]+)\)")
 TEST = re.compile(r"`(tests/[\w/]+\.py)::(test_\w+)`")
 BLOCK = re.compile(r"```.*?```", re.DOTALL)
 DECISION = re.compile(r"docs/decisions/([\w-]+\.md)")
+SECTION = re.compile(r"\d+(?:\.\d+)?")
+PROTOCOL = re.compile(rf"docs/protocol/([\w-]+\.md)((?:(?:,|\s+to|\s+and)?[\s#]+{SECTION.pattern}\b)*)")
 SOURCE_FILE = re.compile(
     r"`([\w./-]+\.(?:py|html|po|js|css))[`:]|(?<= )(?<!--- )((?:src|tests)/[\w./-]+\.py)\b"
 )
@@ -62,6 +64,46 @@ def test_decisions_that_the_code_names_exist() -> None:
     }
     assert named
     assert [found for found in named if not (ROOT / "docs/decisions" / found[1]).is_file()] == []
+
+
+def cited_sections(text: str) -> list[tuple[str, str]]:
+    """Return the page and the number of each cited section of docs/protocol; the number is empty for a whole page."""
+    return [
+        (page, number)
+        for page, numbers in PROTOCOL.findall(text)
+        for number in SECTION.findall(numbers) or [""]
+    ]
+
+
+def test_a_citation_gives_each_section_also_after_a_line_break() -> None:
+    text = "Source: docs/protocol/rules.md 2.2 to 2.4,\n    9; docs/protocol/alerts.md. Then 3 more words."
+    assert cited_sections(text) == [
+        ("rules.md", "2.2"),
+        ("rules.md", "2.4"),
+        ("rules.md", "9"),
+        ("alerts.md", ""),
+    ]
+
+
+def test_cited_pages_and_sections_on_protocols_exist() -> None:
+    sections = {
+        (page.name, number)
+        for page in (ROOT / "docs/protocol").glob("*.md")
+        for number in ["", *re.findall(r"^#+ ([\d.]*\d)\.? ", page.read_text("utf-8"), re.MULTILINE)]
+    }
+    citations = {
+        (str(path.relative_to(ROOT)), section)
+        for path in [*SOURCE.rglob("*.py"), *(ROOT / "tests").rglob("*.py"), *PAGES]
+        for section in cited_sections(path.read_text("utf-8"))
+    }
+    assert len(citations) > 200
+    assert sorted((path, section) for path, section in citations if section not in sections) == []
+
+
+def test_no_module_cites_notes_outside_of_the_repository() -> None:
+    assert [
+        path for path in SOURCE.rglob("*.py") if re.search(r"(?<![\w/-])spec/", path.read_text("utf-8"))
+    ] == []
 
 
 def test_dotted_names_in_docstrings_exist() -> None:
