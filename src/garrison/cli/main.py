@@ -205,10 +205,16 @@ class _PrintVersion(argparse.Action):
         import platform
 
         from garrison.analysis.run import build_form
+        from garrison.coordination.nats.program import find_server
+        from garrison.core.errors import ConfigError
 
         print(
             f"garrison {version.GARRISON} ({build_form()}, Python {platform.python_version()}, {platform.machine()})"
         )
+        try:
+            print(find_server())
+        except ConfigError as error:
+            print(f"nats-server: {error.faults[0].found} (only managers need it)")
         parser.exit()
 
 
@@ -224,7 +230,7 @@ def make_parser() -> argparse.ArgumentParser:
         "--version",
         action=_PrintVersion,
         nargs=0,
-        help="show the version, and whether the analysis is compiled",
+        help="show the version, whether the analysis is compiled, and which nats-server is used",
     )
     parser.set_defaults(root_parser=parser)
     add_target_options(parser, "outer_")

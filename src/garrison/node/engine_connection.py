@@ -12,7 +12,8 @@ from garrison.coordination.client import EngineLink
 from garrison.coordination.gateway.client import GatewayLink
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.nats.conf import EngineSettings, inbox_of, replicas
-from garrison.coordination.nats.server import NatsServer, find_binary
+from garrison.coordination.nats.program import find_server
+from garrison.coordination.nats.server import NatsServer
 from garrison.core import version
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
@@ -41,8 +42,8 @@ def make_engine(
         folder=home.engine,
         log_path=home.engine_log,
     )
-    binary = find_binary(cluster.engine_path)
-    return NatsServer(settings, credentials.files, clock=clock, entropy=entropy, binary=binary)
+    program = find_server(cluster.engine_path)
+    return NatsServer(settings, credentials.files, clock=clock, entropy=entropy, program=program)
 
 
 def make_link(

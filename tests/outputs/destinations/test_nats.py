@@ -10,7 +10,7 @@ from pathlib import Path
 import nats
 import orjson
 
-from garrison.coordination.nats.server import find_binary
+from garrison.coordination.nats.program import find_server
 from tests.outputs.lab import OutputLab, alert
 from tests.outputs.peers import certificate, running, trusting
 from tests.support.ports import free_port
@@ -43,7 +43,7 @@ def test_a_stream_gets_each_alert_once(tmp_path: Path) -> None:
     with OutputLab(tmp_path, section) as lab:
         large = [alert(0, full_log="x" * (size - empty)) for size in (3000, 4090)]
         assert lab.deliver(*large, *alerts).problem == "Connection refused"
-    with running([find_binary(), "-c", "nats.conf"], port, tmp_path):
+    with running([find_server().path, "-c", "nats.conf"], port, tmp_path):
         with OutputLab(tmp_path, section.replace("planted", "wrong")) as lab:
             assert "Authorization Violation" in lab.deliver().problem
         with OutputLab(tmp_path, section) as lab:

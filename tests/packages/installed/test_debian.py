@@ -87,7 +87,7 @@ def test_commands_of_root_leave_no_files_of_root(machine: Machine) -> None:
 def test_manuals_and_completion_are_installed(machine: Machine) -> None:
     machine.sh("zgrep drain /usr/share/man/man1/garrison-cluster.1.gz")
     machine.sh(". /usr/share/bash-completion/completions/garrison; complete -p garrison")
-    assert re.search("plain|compiled", machine.sh("garrison --version"))
+    assert re.search(r"(plain|compiled).*\nnats-server .*, included\)", machine.sh("garrison --version"))
     assert "garrison_tools" in machine.sh("! garrison demo")
     assert machine.sh("dpkg --verify garrison-common garrison-manager garrison-agent") == ""
 
