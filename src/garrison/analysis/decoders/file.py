@@ -31,6 +31,12 @@ MAX_PATTERN_BYTES = 1_023
 MAX_ORDER_WORDS = 256
 """Bounds of the language. Smaller: stock decoders are refused; larger: decoders do not load on stock managers."""
 
+ELEMENTS = (
+    "accumulate fts ftscomment json_array_structure json_null_field order parent plugin_decoder prematch program_name "
+    "regex type use_own_name"
+).split()
+"""The names of all elements inside a decoder. Only `type` must be written in lower case."""
+
 STATIC_WORDS = {
     b"srcuser": "srcuser",
     b"dstuser": "dstuser",
@@ -155,7 +161,9 @@ class _DecoderReader:
 
     def _option(self, child: RuleElementNode) -> None:
         option = child.name.lower()
-        if child.name == "type":
+        if option not in ELEMENTS or (option == "type" and child.name != option):
+            self._error(child.line, f"unknown element <{child.name}> in a decoder")
+        elif option == "type":
             self._category = child.text.decode("latin-1")
             if self._category not in CATEGORIES:
                 self._error(
@@ -177,10 +185,8 @@ class _DecoderReader:
             self._accumulates = True
         elif option == "use_own_name":
             self._uses_own_name = self._uses_own_name or child.text == b"true"
-        elif option in ("json_null_field", "json_array_structure"):
-            self._json_option(option, child)
         else:
-            self._error(child.line, f"unknown element <{child.name}> in a decoder")
+            self._json_option(option, child)
 
     def _joined(self, before: bytes | None, child: RuleElementNode) -> bytes:
         """Return the joined content of an element that occurs several times."""

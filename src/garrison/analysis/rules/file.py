@@ -27,7 +27,17 @@ MIN_FREQUENCY, MAX_FREQUENCY = 2, 9_999
 _CUT_DIGITS = {"maxsize": 4, "timeframe": 5, "ignore": 6, "accuracy": 4}
 """The number of digits that count; the rest is ignored."""
 
-_KNOWN = ("id", "level", "maxsize", "frequency", "timeframe", "ignore", "accuracy", "noalert", "overwrite")
+ATTRIBUTES = (
+    "id",
+    "level",
+    "maxsize",
+    "frequency",
+    "timeframe",
+    "ignore",
+    "accuracy",
+    "noalert",
+    "overwrite",
+)
 _NUMBER = re.compile(rb"[0-9]+")
 _ANY_RULE = re.compile(rb"""<rule\b[^>]*?\bid=["']([0-9]{1,6})["']""", re.IGNORECASE)
 """Finds the rules of an unreadable file, so that rules below them cause no second warning."""
@@ -119,7 +129,7 @@ def _read_attributes(element: RuleElementNode, rule: RuleText, report: Diagnosti
             rule.is_silent = value == b"1"
         elif name != "id":
             found = f"unknown attribute {shown(name)} of <rule>"
-            report.error(element.spot, found, f"use one of {', '.join(_KNOWN)}")
+            report.error(element.spot, found, f"use one of {', '.join(ATTRIBUTES)}")
 
 
 def _read_number(

@@ -105,11 +105,9 @@ def read_option(child: RuleElementNode, draft: RuleDraft) -> None:
 def _close_to(name: str) -> str:
     """Return a suggestion for an unknown element."""
     low = name.lower().replace("-", "_")
-    known = {*PATTERNS, *TEXTS, *_READERS, *_NO_EFFECT}
-    known |= {prefix + word for prefix, words, exact, _ in CORRELATION_OPTIONS for word in (*words, *exact)}
-    if low in known:
+    if low in ELEMENTS:
         return f"write <{low}>"
-    best = get_close_matches(low, sorted(known), n=1, cutoff=0.75)
+    best = get_close_matches(low, sorted(ELEMENTS), n=1, cutoff=0.75)
     return f"did you mean <{best[0]}>?" if best else "see the list of rule elements"
 
 
@@ -388,6 +386,11 @@ _READERS: dict[str, Callable[[RuleElementNode, RuleDraft], None]] = {
     "throttle": _throttle,
     "alias": _alias,
 }
+ELEMENTS = frozenset(
+    {*PATTERNS, *TEXTS, *_READERS, *_NO_EFFECT}
+    | {prefix + word for prefix, words, exact, _ in CORRELATION_OPTIONS for word in (*words, *exact)}
+)
+"""The names of all elements inside a rule."""
 
 
 def _correlation(child: RuleElementNode, draft: RuleDraft) -> bool:
