@@ -2,11 +2,9 @@
 SHELL := /bin/sh
 PYTHON := .venv/bin/python
 KEEP ?=
+VERBOSE ?=
 # Number of simulated clusters; each takes about 0.2 CPU-seconds.
 SIMULATIONS ?= 2000
-# Real log lines, where the reference data lies beside the checkout; else the demo makes its own.
-DEMO_FEEDS := $(wildcard ../shared/feeds)
-DEMO_LOG := $(wildcard ../shared/logs/OpenSSH_2k.log)
 # Debian releases that get packages, and those of them with the compiled form. QUICK=1 compresses less.
 RELEASES ?= 12 13
 COMPILED ?= $(RELEASES)
@@ -18,7 +16,7 @@ REVISION ?= $(shell git rev-list --count HEAD 2>/dev/null || echo 1)
 
 help:
 	@echo "make demo          three managers, agents, alerts, a failover: narrated, ends by itself"
-	@echo "make demo KEEP=1   the same, and stays up to be explored"
+	@echo "make demo KEEP=1   the same, and stays up to be explored; VERBOSE=1 prints every command and its output"
 	@echo "make test          all tests"
 	@echo "make test-network  clusters with a network namespace for each host, behind real nginx and HAProxy (as root)"
 	@echo "make test-peers    the outputs against a real OpenSearch and Kafka, and files against their real readers; needs Java 17, Maven and micromamba"
@@ -34,14 +32,15 @@ help:
 	@echo "make test-compiled, make bench-compiled   the tests of the analysis, and its benchmark, on that form"
 	@echo "make packages      wheels, Debian packages and the container image in dist (as root); parts: make wheels, make debs"
 	@echo "make test-packages   installs them on Debian 12 and 13 with systemd, by docs/install.md (as root)"
-	@echo "make deps          Debian packages for the balancer part (as root)"
+	@echo "make deps          Debian packages that some tests need (as root)"
 	@echo "make lock          renews requirements.lock from pyproject.toml"
 
 .venv/.installed: requirements.lock pyproject.toml scripts/bootstrap
 	@scripts/bootstrap
 
 demo: .venv/.installed
-	@$(PYTHON) -m garrison.cli.main demo $(if $(KEEP),--keep) $(if $(DEMO_LOG),--log $(DEMO_LOG)) $(if $(DEMO_FEEDS),--feeds $(DEMO_FEEDS))
+	@scripts/unpack-nginx
+	@$(PYTHON) -m garrison.cli.main demo $(if $(KEEP),--keep) $(if $(VERBOSE),--verbose)
 
 test: .venv/.installed
 	@scripts/debian-packages --if-root

@@ -11,21 +11,32 @@ from pathlib import Path
 
 import pytest
 
+from garrison.demo import walkthrough
+from garrison.demo.command import verdict
+from garrison.demo.stage import DemoStage
 from tests.support.own_network import own_network
-from tests.support.reference import ROOT
 from tests.support.wait import until
 
-pytestmark = [pytest.mark.engine, pytest.mark.slow]
+MAX_LINES = 100
+"""Two screens."""
 
 
+def test_the_verdict_names_a_skipped_step(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(walkthrough, "NGINX_ROOTS", (tmp_path,))
+    stage = DemoStage(tmp_path)
+    walkthrough.Walkthrough(stage).balance()
+    assert verdict(None, stage.skipped).startswith(
+        'INCOMPLETE: skipped "A load balancer in front" (it needs nginx'
+    )
+
+
+@pytest.mark.engine
+@pytest.mark.slow
 @pytest.mark.timeout(900)
 def test_the_walkthrough_passes_and_leaves_no_process(tmp_path: Path) -> None:
-    log = ROOT / "logs/OpenSSH_2k.log"
-    words = ["--log", str(log)] if log.exists() else []
-    words += ["--feeds", str(ROOT / "feeds")] if (ROOT / "feeds").exists() else []
     folder = tmp_path / "demo-home"
     done = subprocess.run(
-        [*own_network(), sys.executable, "-m", "garrison.cli.main", "demo", "--folder", str(folder), *words],
+        [*own_network(), sys.executable, "-m", "garrison.cli.main", "demo", "--folder", str(folder)],
         capture_output=True,
         text=True,
         timeout=800,
@@ -34,7 +45,10 @@ def test_the_walkthrough_passes_and_leaves_no_process(tmp_path: Path) -> None:
         env={"PATH": os.environ.get("PATH", "")},
     )
     assert done.returncode == 0, done.stdout[-6000:] + done.stderr[-2000:]
-    assert done.stdout.rstrip().endswith("Verdict: PASSED")
+    has_nginx = walkthrough.Walkthrough(DemoStage(folder)).nginx is not None
+    lines = done.stdout.splitlines()
+    assert lines[-1].startswith("Verdict: PASSED" if has_nginx else "Verdict: INCOMPLETE")
+    assert len(lines) <= MAX_LINES
     asyncio.run(until(lambda: not running_below(folder), what="no process is left"))
     assert_secrets_are_kept(folder)
     assert_usual_log_lines(folder)

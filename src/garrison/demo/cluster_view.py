@@ -53,3 +53,8 @@ class DemoClusterView:
     def alerts(self, node: str) -> list[dict[str, Any]]:
         """Return the alerts of the node, oldest first."""
         return self._json_lines(node, "logs/alerts/alerts.json")
+
+
+def alert_line(alert: dict[str, Any]) -> str:
+    """Return an alert as one indented line."""
+    return f"  alert of level {alert['rule']['level']}: {alert['rule']['description']}"

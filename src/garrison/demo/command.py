@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import argparse
 import shutil
+import subprocess
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 from garrison.demo.stage import DemoFailed, DemoStage
@@ -19,14 +21,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="folder for the nodes and agents; its content is deleted first (default: %(default)s)",
     )
     parser.add_argument(
-        "--log", metavar="FILE", help="log lines that an agent sends (default: generated lines)"
+        "--log", type=Path, metavar="FILE", help="log lines that an agent sends (default: generated lines)"
     )
     parser.add_argument(
         "--feeds",
         type=Path,
         metavar="FOLDER",
-        help="advisories for the step about vulnerabilities, as for feeds build",
+        help="advisories as for feeds build --from (default: a small feed of the demonstration)",
     )
+    parser.add_argument("--verbose", action="store_true", help="print every command and its output")
     parser.add_argument(
         "--keep",
         action="store_true",
@@ -35,38 +38,46 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Run the demonstration; return 0 when every step succeeds."""
+    """Run the demonstration; return 1 when a step fails."""
     folder = Path(arguments.folder).absolute()
-    log = Path(arguments.log) if arguments.log else None
-    walkthrough = Walkthrough(
-        DemoStage(folder), log if log is not None and log.is_file() else None, arguments.feeds, arguments.keep
-    )
+    stage = DemoStage(folder, arguments.verbose)
+    walkthrough = Walkthrough(stage, arguments.log, arguments.feeds, arguments.keep)
     walkthrough.end()
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
     began = time.monotonic()
-    verdict, console = "PASSED", None
+    failure = None
     try:
         walkthrough.play()
-    except (DemoFailed, OSError) as error:
-        verdict = f"FAILED: {error}"
+    except (DemoFailed, OSError, subprocess.TimeoutExpired) as error:
+        failure = str(error)
     except KeyboardInterrupt:
-        verdict = "FAILED: interrupted"
+        failure = "interrupted"
     finally:
-        walkthrough.stage.end_step()
+        stage.end_step()
         console = walkthrough.console()
         if not arguments.keep:
             walkthrough.end()
-    for title, seconds in walkthrough.stage.timings:
-        print(f"  {seconds:5.1f} s  {title}")
-    print(f"  {time.monotonic() - began:5.1f} s  in all")
+    stage.say("")
+    for title, seconds in stage.timings:
+        stage.detail(f"  {seconds:5.1f} s  {title}")
+    print(f"The demo took {time.monotonic() - began:.0f} s. Its logs and alerts stay in {arguments.folder}/.")
+    if not arguments.verbose:
+        print("make demo VERBOSE=1 prints every command and its output.")
     if not arguments.keep:
-        print(f"\nConsole: {console}  (it ended with the demo: make demo KEEP=1 leaves it open)")
-    print(f"\nVerdict: {verdict}")
-    if arguments.keep:
+        print("make demo KEEP=1 leaves the cluster running, with its web console.")
+    else:
         print(f"Everything runs on. Console: {console}")
         print(f"Look around with {folder}/master/bin/cluster_control -l; end it with:")
         print(f"  for each in {folder}/*/bin/garrison-control; do $each stop; done")
         if (pid_file := folder / "balancer/nginx.pid").exists():
             print(f"  kill $(cat {pid_file})")
-    return 0 if verdict == "PASSED" else 1
+    print(f"\nVerdict: {verdict(failure, stage.skipped)}")
+    return 0 if failure is None else 1
+
+
+def verdict(failure: str | None, skipped: Sequence[str]) -> str:
+    """Return the result of the demonstration, with the skipped steps."""
+    if failure is not None:
+        return f"FAILED: {failure}"
+    return f"INCOMPLETE: skipped {' and '.join(skipped)}; the other steps passed" if skipped else "PASSED"

@@ -11,7 +11,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from xml.sax.saxutils import escape
 
-from garrison.demo.cluster_view import DemoClusterView
+from garrison.demo.advisories import write_advisories
+from garrison.demo.cluster_view import DemoClusterView, alert_line
 from garrison.demo.stage import DemoStage
 
 HOST, CVE = "agent-100", "CVE-2023-4863"
@@ -68,7 +69,11 @@ def _install(root: Path, package: str) -> None:
 
 @dataclass(frozen=True, slots=True)
 class DemoHosts:
-    """`feeds` is a folder of advisories. With `is_live`, agents also report this computer's processes and settings."""
+    """The steps about hosts.
+
+    `feeds` is a folder of advisories; None for the demonstration's own. With `is_live`, agents also report this
+    computer's processes and settings.
+    """
 
     stage: DemoStage
     garrison: Sequence[str]
@@ -92,15 +97,13 @@ class DemoHosts:
         """Change a host; show the alerts and the difference."""
         stage, root = self.stage, self.stage.folder / "host-0"
         stage.step("A package appears on a host")
-        stage.say(
-            f"the agents describe small Debian systems in folders, such as {root.name}; its assessment said:"
-        )
+        stage.say("Each agent watches a small Debian 12 in a folder. A check of its settings has failed:")
         self._show_alert("sca", "SSH refuses passwords: failed")
         self._show(HOST, "hosts", "--package", "git < 1:2.39.5-0+deb12u3")
         log = stage.folder / "agent-0/logs/ossec.log"
         stage.wait("the first scan of files", lambda: "monitoring scan ended" in log.read_text())
         before = datetime.now(UTC).isoformat()
-        stage.say(f"now dpkg's database in {root.name} gets libwebp7, and sshd_config a new line")
+        stage.say(f"Now the host of {HOST} gets a new line in sshd_config, and the package libwebp7:")
         _append(root / "etc/ssh/sshd_config", "PermitRootLogin yes\n")
         _install(root, NEW_PACKAGE)
         self._show_alert("syscheck", "sshd_config")
@@ -111,27 +114,21 @@ class DemoHosts:
         """Import a feed; show the worst findings, and the reason of one."""
         stage, file = self.stage, self.stage.folder / "advisories.feed"
         stage.step("The cluster finds vulnerable packages, and says why")
-        if self.feeds is None:
-            stage.say(
-                "This part is left out: it needs the advisories of Debian and CISA (garrison demo --feeds FOLDER)."
-            )
-            return
-        sources = [word for name in ("debian", "kev", "epss") for word in ("--source", name)]
+        folder, sources = self.feeds, ["debian", "kev", "epss"]
+        if folder is None:
+            folder, sources = stage.folder / "advisories", ["debian", "kev"]
+            write_advisories(folder, datetime.now(UTC).date())
+            stage.say("The cluster imports a signed sample feed with five advisories.")
         stage.run(
-            *self.garrison,
-            "feeds",
-            "build",
-            "--from",
-            self.feeds,
-            *sources,
-            "--key",
-            stage.folder / "feeds.key",
-            "--out",
-            file,
+            *self.garrison, "feeds", "build", "--from", folder, *(f"--source={name}" for name in sources),
+            "--key", stage.folder / "feeds.key", "--out", file,
+        )  # fmt: skip
+        home = "--home", stage.folder / "master"
+        stage.run(*self.garrison, "feeds", "import", file, *home)
+        stage.run_until(CVE, *self.garrison, "vulnerabilities", "list", "--limit", "5", *home)
+        stage.feature(
+            *self.garrison, "vulnerabilities", "explain", HOST, CVE, *home, until="older than the fix"
         )
-        stage.run(*self.garrison, "feeds", "import", file, "--home", stage.folder / "master")
-        self._show(CVE, "vulnerabilities", "list", "--limit", "5")
-        self._show("older than the fix", "vulnerabilities", "explain", HOST, CVE)
 
     def _show(self, expected: str, *words: str) -> None:
         self.stage.run_until(expected, *self.garrison, *words, "--home", self.stage.folder / "master")
@@ -139,10 +136,10 @@ class DemoHosts:
     def _show_alert(self, location: str, text: str) -> None:
         def lines() -> list[str]:
             return [
-                f"  alert of level {each['rule']['level']}: {each['rule']['description']}"
-                for each in DemoClusterView(self.stage).alerts("worker-1")
-                if (each["location"], each["agent"]["name"]) == (location, HOST)
-                and text in each["rule"]["description"]
+                alert_line(alert)
+                for alert in DemoClusterView(self.stage).alerts("worker-1")
+                if (alert["location"], alert["agent"]["name"]) == (location, HOST)
+                and text in alert["rule"]["description"]
             ]
 
         self.stage.wait(f"an alert about {text}", lambda: bool(lines()))

@@ -25,7 +25,8 @@ def rehearse(stage: DemoStage, garrison: Sequence[str], home: Path, sent: Sequen
     """Rehearse RULE, and compare its alerts with a plain search in the lines that the agents `sent`."""
     path = stage.folder / "decoy_rules.xml"
     path.write_text(RULE)
-    stage.say(f"$ cat {path.name}\n{RULE}")
+    stage.say("garrison rehearse replays stored events with a rule that is not installed yet.")
+    stage.detail(f"$ cat {path.name}\n{RULE}")
     limit = "--max-alerts-per-day", str(LIMIT)
     stage.run(*garrison, "rehearse", "--home", home, "--rules", path, *limit, "--samples", "0", expect=1)
     jobs = (*garrison, "jobs", "--json", "--home", str(home))
@@ -35,6 +36,7 @@ def rehearse(stage: DemoStage, garrison: Sequence[str], home: Path, sent: Sequen
     expected = sum(bool(_SAME_BY_HAND.search(line)) for line in sent)
     if found != expected:
         raise DemoFailed(f"the rehearsal counted {found} alerts of the new rule, but {expected} lines fit it")
+    stage.say(f"The rule would have raised {found} alerts; a plain search in the logs finds as many lines.")
     stage.say(
-        f"the rule finds all {found} such lines; exit status 1 would stop a pipeline before it is installed"
+        f"That is over the given limit of {LIMIT} a day, so the command fails and would stop a deployment."
     )

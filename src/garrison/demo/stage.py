@@ -1,4 +1,4 @@
-"""Runs the commands of the demonstration, and prints each with its output.
+"""Runs the commands of the demonstration. It prints the featured ones with their output, and on request all.
 
 Every wait has a time limit, and every started process is stopped by its id.
 """
@@ -13,7 +13,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-MAX_LINES_SHOWN = 40
 TIMEOUT_S = 120.0
 """Limit of each wait, far above the usual time."""
 
@@ -27,7 +26,9 @@ class DemoStage:
     """Runs commands, prints text and measures the steps."""
 
     folder: Path
-    quiet: bool = False
+    is_verbose: bool = False
+    skipped: list[str] = field(default_factory=list)
+    """Title and reason of each step that could not run."""
     timings: list[tuple[str, float]] = field(default_factory=list)
     _step: str = ""
     _began: float = 0.0
@@ -48,58 +49,76 @@ class DemoStage:
         """Print one or more lines."""
         print(text, flush=True)
 
+    def detail(self, text: str) -> None:
+        """Print lines that only the verbose form has."""
+        if self.is_verbose:
+            self.say(text)
+
+    def skip(self, reason: str) -> None:
+        """Record that the current step cannot run."""
+        self.say(f"Skipped: {reason}.")
+        self.skipped.append(f'"{self._step}" ({reason})')
+
     def _bold(self, text: str) -> str:
         return f"\033[1m{text}\033[0m" if sys.stdout.isatty() else text
 
     def run(self, *words: str | Path, expect: int | None = 0, show: bool = True) -> str:
-        """Run a command and print it with its output; raises `DemoFailed` unless it returns status `expect`."""
-        command = [str(word) for word in words]
-        if show:
-            self.say(self._bold(f"$ {self._shown(command)}"))
-        done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+        """Return a command's standard output; raises `DemoFailed` unless its status is `expect`.
+
+        With `show`, the verbose form prints the command and its output.
+        """
+        done = subprocess.run(words, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
         output = done.stdout + done.stderr
-        if show and output:
-            lines = output.rstrip("\n").split("\n")
-            self.say("\n".join(lines[:MAX_LINES_SHOWN]))
-            if len(lines) > MAX_LINES_SHOWN:
-                self.say(f"... {len(lines) - MAX_LINES_SHOWN} more lines")
         if expect is not None and done.returncode != expect:
             raise DemoFailed(
-                f"{self._shown(command)} ended with status {done.returncode}, not {expect}:\n{output}"
+                f"{self._shown(words)} ended with status {done.returncode}, not {expect}:\n{output}"
             )
+        if show and self.is_verbose:
+            self._print_command(words, output)
         return done.stdout
 
-    def run_until(self, expected: str, *words: str | Path) -> None:
-        """Repeat a command until its output holds `expected`, and print the last run; raises `DemoFailed`."""
-        outputs: list[str] = []
+    def feature(self, *words: str | Path, until: str = "") -> None:
+        """Print a command and its output in the short form too. Repeat it until the output contains `until`."""
+        self._print_command(words, self._output_with(until, words))
 
-        def has_answer() -> bool:
-            outputs.append(self.run(*words, show=False))
-            return expected in outputs[-1]
+    def run_until(self, expected: str, *words: str | Path) -> str:
+        """Repeat a command until its output contains `expected`, and return that output; raises `DemoFailed`."""
+        output = self._output_with(expected, words)
+        if self.is_verbose:
+            self._print_command(words, output)
+        return output
 
-        self.say(self._bold(f"$ {self._shown([str(word) for word in words])}"))
-        self.wait(f"'{expected}' in the output", has_answer)
-        self.say(outputs[-1].rstrip("\n"))
+    def _output_with(self, expected: str, words: Sequence[str | Path]) -> str:
+        output = ""
+
+        def has_expected() -> bool:
+            nonlocal output
+            output = self.run(*words, show=False)
+            return expected in output
+
+        self.wait(f"'{expected}' in the output of {self._shown(words)}", has_expected)
+        return output
 
     def run_together(self, commands: Sequence[Sequence[str | Path]]) -> None:
-        """Run commands in parallel, as in several terminals, and print each with its output."""
+        """Run commands in parallel, as in several terminals; raises `DemoFailed`."""
         running = [
-            subprocess.Popen(
-                [str(word) for word in words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
-            )
+            subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
             for words in commands
         ]
         for words, process in zip(commands, running, strict=True):
             output, _ = process.communicate(timeout=TIMEOUT_S)
-            self.say(self._bold(f"$ {self._shown([str(word) for word in words])}"))
-            self.say(output.rstrip("\n"))
             if process.returncode != 0:
-                raise DemoFailed(f"{words[0]} ended with status {process.returncode}")
+                raise DemoFailed(f"{self._shown(words)} ended with status {process.returncode}:\n{output}")
+            if self.is_verbose:
+                self._print_command(words, output)
 
-    def _shown(self, command: Sequence[str]) -> str:
+    def _print_command(self, words: Sequence[str | Path], output: str) -> None:
+        self.say(f"{self._bold(f'$ {self._shown(words)}')}\n{output}".rstrip())
+
+    def _shown(self, command: Sequence[str | Path]) -> str:
         """Return the command as typed in the folder where the demonstration was started."""
         here = f"{Path.cwd()}/"
-        return shlex.join(word.removeprefix(here) for word in command)
+        return shlex.join(str(word).removeprefix(here) for word in command)
 
     def wait(self, what: str, condition: Callable[[], bool]) -> float:
         """Wait until `condition` is true and return the seconds; raises `DemoFailed` after TIMEOUT_S."""
@@ -107,5 +126,5 @@ class DemoStage:
         while not condition():
             if time.monotonic() - began > TIMEOUT_S:
                 raise DemoFailed(f"not within {TIMEOUT_S:g} s: {what}")
-            time.sleep(0.05)
+            time.sleep(0.1)
         return time.monotonic() - began

@@ -1,4 +1,4 @@
-"""The last step: three candidates for master. The master is killed, another takes over, and no event is lost."""
+"""The step with three candidates: the master is killed, another node takes over, and no event is lost."""
 
 from __future__ import annotations
 
@@ -37,13 +37,13 @@ class ThreeCandidates:
         self._connect(others, master)
         self._append(5)
         took, survivor = self._kill(master, others)
-        stage.say(f"{survivor} was the master {took:.1f} s after the kill")
-        stage.run(self._bin(survivor, "cluster_control"), "-l")
+        stage.say(f"{survivor} was the master {took:.1f} s later.")
+        stage.feature(self._bin(survivor, "cluster_control"), "-l")
         self._enroll_again(survivor)
         self._append(5)
         stage.wait("every line is in the archives, once", lambda: self._archived() == self._lines)
         stage.say(
-            f"the {len(self._lines)} lines of {AGENT} from before and after arrived, each once and in order"
+            f"The {len(self._lines)} lines that an agent sent before and after the failure arrived, each once."
         )
         stage.run(self._bin(master, "garrison-control"), "start")
         stage.wait(f"{master} is back as a worker", lambda: self._master(list(ADDRESSES)) == survivor)
@@ -62,7 +62,7 @@ class ThreeCandidates:
 
     def _start(self) -> None:
         stage = self.stage
-        stage.say("three nodes, each of which may be the master, are members of the engine:")
+        stage.say("A second cluster starts. Each of its three nodes can be the master, and they elect one.")
         for name, address in ADDRESSES.items():
             stage.run(
                 *self.garrison, "init", "manager", "--home", self._home(name), "--node-name", name,
@@ -96,7 +96,7 @@ class ThreeCandidates:
             int((home / path).read_text())
             for path in ("var/run/garrison-node.pid", "queue/engine/engine.pid")
         ]
-        self.stage.say(f"$ kill -9 {pids[0]} {pids[1]}        # {master} and its engine member")
+        self.stage.say(f"$ kill -9 {pids[0]} {pids[1]}        # the master, {master}, and its nats-server")
         for pid in pids:
             os.kill(pid, signal.SIGKILL)
         return self._agreed(others)
@@ -116,7 +116,7 @@ class ThreeCandidates:
 
         shutil.copy(self._home(AGENT) / "etc/ossec.conf", home / "etc/ossec.conf")
         self.stage.wait("a new agent is enrolled", enrolls)
-        self.stage.say(f"agent-201 had its key from {survivor} {time.monotonic() - began:.1f} s later")
+        self.stage.say(f"A new agent enrolled at {survivor} within {time.monotonic() - began:.1f} s.")
 
     def _append(self, count: int) -> None:
         first = len(self._lines)

@@ -16,7 +16,8 @@ from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
 from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
-from garrison.demo.cluster_view import DemoClusterView
+from garrison.cluster.balance.proxy_conf import STREAM_MODULE
+from garrison.demo.cluster_view import DemoClusterView, alert_line
 from garrison.demo.hosts import DemoHosts
 from garrison.demo.rehearsal import rehearse
 from garrison.demo.sample import ssh_lines
@@ -31,7 +32,8 @@ MAX_CONNECTIONS = 10
 """Connections of the agent through the balancer, after which the demo fails if all reached the master."""
 
 GARRISON = (str(Path(sys.executable).parent / "garrison"),)
-STREAM_MODULE = Path("/usr/lib/nginx/modules/ngx_stream_module.so")
+NGINX_ROOTS = (Path("/"), Path(sys.prefix, "nginx"))
+"""An installed nginx, or the one that scripts/unpack-nginx has put into the virtual environment."""
 
 
 @dataclass(slots=True)
@@ -57,13 +59,20 @@ class Walkthrough:
         return self.stage.folder / name
 
     @property
-    def nginx(self) -> str | None:
-        """Return the path of nginx if it is installed with its stream module."""
-        found = shutil.which("nginx", path=f"{os.environ.get('PATH', '')}:/usr/sbin:/usr/local/sbin")
-        return found if STREAM_MODULE.exists() else None
+    def nginx(self) -> tuple[Path, Path] | None:
+        """Return the paths of nginx and its stream module; None without them."""
+        for root in NGINX_ROOTS:
+            program, module = root / "usr/sbin/nginx", root / STREAM_MODULE.removeprefix("/")
+            if program.exists() and module.exists():
+                return program, module
+        return None
 
     def play(self) -> None:
         """Run all steps."""
+        self.stage.say(
+            "Garrison demo: real managers and agents, as processes on this computer's loopback addresses."
+        )
+        self.stage.step("Three managers become one cluster")
         self.lay_out()
         self.start_nodes()
         self.enroll()
@@ -83,7 +92,7 @@ class Walkthrough:
     def lay_out(self) -> None:
         """Create a key, and a home folder for each of three nodes."""
         stage = self.stage
-        stage.step("One key, three home folders")
+        stage.say("Each node gets a home folder, the cluster's key and the master's address.")
         openssl = shutil.which("openssl")
         key = stage.run(openssl, "rand", "-hex", "16").strip() if openssl else secrets.token_hex(16)
         for name, node, kind, address in (
@@ -99,14 +108,13 @@ class Walkthrough:
     def start_nodes(self) -> None:
         """Start the nodes and show the cluster."""
         stage = self.stage
-        stage.step("Three managers become one cluster")
         stage.run(self._control("master"), "start")
         stage.run_together([(self._control(name), "start") for name in ("worker-1", "worker-2")])
         stage.wait("three nodes in the list", lambda: len(self.view.nodes()) == 3)
-        stage.run(self._bin("master", "cluster_control"), "-l")
+        stage.feature(self._bin("master", "cluster_control"), "-l")
         stage.run(self._bin("worker-1", "cluster_control"), "-i")
         stage.wait("the first users of the console", lambda: self.console() is not None)
-        stage.say(f"the same in a browser, on any node: {self.console()}")
+        stage.detail(f"The web console shows the same, on any node: {self.console()}")
 
     def console(self) -> str | None:
         """Return the console's address and login; None before the cluster has its first users."""
@@ -134,9 +142,9 @@ class Walkthrough:
         stage.run_together([(self._control(name), "start") for name in ("agent-1", *self._balanced())])
         expected = 2 + len(self._balanced())
         stage.wait("all agents are active", lambda: self.view.active() == expected)
-        stage.run(self._bin("master", "cluster_control"), "-a")
+        stage.feature(self._bin("master", "cluster_control"), "-a")
         stage.run(self._bin("master", "agent_control"), "-l")
-        stage.say("(the same tool on a worker says where to go, and ends with status 1)")
+        stage.detail("On a worker, the same tool names the master and ends with status 1:")
         stage.run(self._bin("worker-1", "agent_control"), "-l", expect=1)
 
     def ship(self) -> None:
@@ -144,13 +152,12 @@ class Walkthrough:
         stage = self.stage
         stage.step("Log lines become alerts")
         lines = self._log_lines()
-        stage.say(f"{len(lines)} lines of an SSH server under attack are appended to {self._source(0).name}")
+        stage.say(f"An SSH server under attack writes {len(lines)} lines into a log that agent-100 reads.")
         with self._source(0).open("ab") as file:
             file.writelines(line + b"\n" for line in lines)
         took = stage.wait(
             "every line is in the archives", lambda: len(self.view.archived("agent-100")) >= len(lines)
         )
-        stage.say(f"all of them arrived {took:.1f} s later")
         received = [line.encode("utf-8", "surrogateescape") for line in self.view.archived("agent-100")]
         if received != [line.decode("utf-8", "replace").encode() for line in lines]:
             raise DemoFailed("the archives do not hold every line once and in order")
@@ -161,12 +168,14 @@ class Walkthrough:
         ]
         expected = expected_rules(lines)
         found = [int(alert["rule"]["id"]) for alert in alerts]
-        stage.say(f"{len(alerts)} alerts of {len(set(found))} rules; the rules promise {len(expected)}")
         if found != expected:
-            raise DemoFailed("the alerts are not those that the rules promise")
+            raise DemoFailed(f"the node's {len(alerts)} alerts differ from the expected {len(expected)}")
         worst = max(alerts, key=lambda alert: alert["rule"]["level"])
-        stage.say("one of the highest:")
-        stage.say(json.dumps(worst, indent=2)[:1200])
+        stage.say(
+            f"All arrived within {took:.1f} s, once and in order. They raised the {len(alerts)} expected alerts, such as:"
+        )
+        stage.say(alert_line(worst))
+        stage.detail(json.dumps(worst, indent=2))
 
     def share(self) -> None:
         """Create a group on the master; its files reach the agent through its worker."""
@@ -183,7 +192,9 @@ class Walkthrough:
             "the agent has the group's file",
             lambda: received.exists() and b"tier" in received.read_bytes(),
         )
-        stage.say(f"the agent had it {took:.1f} s later")
+        stage.say(
+            f"The master put agent-100 into the new group web. The agent had the group's file {took:.1f} s later."
+        )
         stage.run(self._bin("worker-2", "agent_groups"), "-s", "-i", "001")
         stage.run(self._bin("worker-2", "agent_groups"), "-l")
 
@@ -204,14 +215,14 @@ class Walkthrough:
         took = stage.wait(
             "agent-100 is active on worker-2", lambda: self.view.node_of("agent-100") == "worker-2"
         )
-        stage.say(f"agent-100 was active on worker-2 {took:.1f} s after its node died")
+        stage.say(f"agent-100 was active on worker-2 {took:.1f} s later.")
         stage.run(self._bin("master", "cluster_control"), "-a")
         stage.wait(
             "the lines written meanwhile", lambda: len(self.view.archived("agent-100")) >= before + len(lines)
         )
         if self.view.archived("agent-100")[before:] != lines:
             raise DemoFailed("lines written while the worker was down were lost or doubled")
-        stage.say(f"the {len(lines)} lines that were written meanwhile arrived, each once")
+        stage.say(f"The {len(lines)} lines that its host logged meanwhile arrived, each once.")
         stage.run(self._control("worker-1"), "start")
         stage.wait("worker-1 is back", lambda: len(self.view.nodes()) == 3)
 
@@ -220,28 +231,30 @@ class Walkthrough:
         stage = self.stage
         stage.step("A load balancer in front")
         if self.nginx is None:
-            stage.say(
-                "nginx is not installed (make deps, as root): this part is left out; agents used their own lists."
-            )
+            stage.skip("it needs nginx with its stream module in /usr/sbin")
             return
+        nginx, module = self.nginx
         folder = self.home("balancer")
         folder.mkdir(exist_ok=True)
-        stage.say(f"$ garrison balancer-config nginx --bind {BALANCER} > nginx.conf && nginx -c nginx.conf")
+        stage.say(
+            "garrison balancer-config writes the configuration of nginx. agent-102 knows only nginx's address."
+        )
         config = stage.run(
             *GARRISON, "balancer-config", "nginx", "--home", self.home("master"), "--bind", BALANCER,
-            "--folder", folder, show=False,
+            "--folder", folder, "--no-load-module",
         )  # fmt: skip
         (folder / "nginx.conf").write_text(config)
-        stage.say("\n".join(line for line in config.split("\n") if "server 127" in line or "listen" in line))
-        stage.run(self.nginx, "-e", folder / "start.log", "-c", folder / "nginx.conf")
+        stage.run(
+            nginx, "-e", folder / "start.log", "-g", f'load_module "{module}";', "-c", folder / "nginx.conf"
+        )
         stage.run(self._bin("agent-2", "agent-auth"), "-m", BALANCER, "-P", PASSWORD, "-A", "agent-102")
         node = self._connect_to_worker()
-        stage.say(f"agent-102 came through the balancer to {node}; now that node stops")
+        stage.say(f"It enrolled through nginx, and reached {node}. Now that node stops.")
         stage.run(self._control(node), "stop")
         took = stage.wait(
             "agent-102 is active elsewhere", lambda: self.view.node_of("agent-102") not in (node, "unknown")
         )
-        stage.say(f"agent-102 was active on {self.view.node_of('agent-102')} {took:.1f} s later")
+        stage.say(f"agent-102 was active on {self.view.node_of('agent-102')} {took:.1f} s later.")
         stage.run(self._bin("master", "cluster_control"), "-a")
         stage.run(self._control(node), "start")
 
@@ -253,12 +266,14 @@ class Walkthrough:
             stage.wait("agent-102 is active", lambda: self.view.node_of("agent-102") != "unknown")
             if (node := self.view.node_of("agent-102")) != "master-node":
                 return node
-            stage.say("nginx takes the nodes in turn, and began with the master; the agent connects again")
+            stage.detail(
+                "nginx takes the nodes in turn, and began with the master. The agent connects again."
+            )
             stage.run(self._control("agent-2"), "stop", show=False)
             stage.wait("agent-102 has left", lambda: self.view.node_of("agent-102") == "unknown")
         raise DemoFailed("the balancer led every connection to the master")
 
-    # -- paths and inputs ---------- ----------------------------------------------------------------------------------
+    # -- paths and inputs ---------------------------------------------------------------------------------------------
 
     def _servers(self) -> Iterator[tuple[str, ...]]:
         yield (WORKER_1, WORKER_2)
