@@ -15,6 +15,8 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect, sync_playwright
 
+PROGRAMS = ("chromium-headless-shell", "chromium", "google-chrome")
+"""The first one needs the least CPU time, because it builds no tabs and toolbars for each page."""
 QUIET = ("--disable-quic", "--disable-background-networking", "--disable-component-update", "--disable-sync")
 WITHIN_MS = 60_000
 expect.set_options(timeout=WITHIN_MS)  # five seconds otherwise, whatever a page is told
@@ -23,11 +25,11 @@ expect.set_options(timeout=WITHIN_MS)  # five seconds otherwise, whatever a page
 @contextmanager
 def browser() -> Iterator[Browser]:
     """Chromium without a window; skips the test where none is installed."""
-    program = os.environ.get("CHROMIUM") or shutil.which("chromium") or shutil.which("google-chrome")
+    program = os.environ.get("CHROMIUM") or next(filter(None, map(shutil.which, PROGRAMS)), None)
     if program is None:
-        pytest.skip("no Chromium on this machine: make context, as root, or name one in CHROMIUM")
+        pytest.skip("no Chromium on this machine: make deps, as root, or name one in CHROMIUM")
     with sync_playwright() as driver:
-        found = driver.chromium.launch(executable_path=program, args=list(QUIET))
+        found = driver.chromium.launch(executable_path=program, args=[*QUIET, "--disable-gpu"])
         try:
             yield found
         finally:
