@@ -6,7 +6,7 @@ import re
 import socket
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 
 from garrison.outputs.destinations.http_client import basic_login
@@ -112,7 +112,7 @@ def test_each_output_works_by_itself(tmp_path: Path, monkeypatch: pytest.MonkeyP
 
         password, url = first_password(node.home), f"https://{node.address}:{nodes.console_port}"
         api = nodes.wait(lambda: client(nodes, "wazuh", password))
-        with httpx.Client(
+        with httpx2.Client(
             verify=False, base_url=url, headers={"Origin": url}, timeout=90, follow_redirects=True
         ) as browser:
             browser.post("/login", data={"user": "wazuh", "password": password})

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterator
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from garrison.registry.model import Agent
@@ -77,7 +77,7 @@ def lost(nodes: Cluster, crowd: list[RoamingAgent], *, may_double: Collection[st
 def counted(nodes: Cluster) -> tuple[int, int]:
     """Return the alerts of all levels and those with a known latency, from `/metrics`."""
     url = f"https://{nodes['m1'].address}:{nodes.api_port}/metrics"
-    text = httpx.get(url, verify=False, timeout=60).text
+    text = httpx2.get(url, verify=False, timeout=60).text
     levels = re.findall(r'^garrison_alerts_total{level="\d+"} (\d+)\.0$', text, re.MULTILINE)
     written = re.findall(r"^garrison_alert_latency_seconds_count (\d+)\.0$", text, re.MULTILINE)
     return sum(map(int, levels)), int(written[0])

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 
 from garrison.api.route_table import all_routes
 from garrison.console.page_table import all_page_routes
@@ -120,7 +120,7 @@ def test_secrets_stay_where_they_belong(tmp_path: Path) -> None:
 def client(nodes: Cluster, user: str, password: str) -> ApiClient | None:
     try:
         return ApiClient(nodes["m1"].address, int(nodes.api_port), user, password)
-    except (httpx.TransportError, AssertionError):
+    except (httpx2.TransportError, AssertionError):
         return None
 
 
@@ -158,7 +158,7 @@ def answers(who: ApiClient) -> Iterator[tuple[str, str]]:
 def pages(nodes: Cluster) -> Iterator[tuple[str, str]]:
     """Return every page of the console."""
     url = f"https://{nodes['m1'].address}:{nodes.console_port}"
-    with httpx.Client(verify=False, base_url=url, headers={"Origin": url}, timeout=90) as browser:
+    with httpx2.Client(verify=False, base_url=url, headers={"Origin": url}, timeout=90) as browser:
         form = {"user": "reader", "password": USER_PASSWORD}
         assert browser.post("/login", data=form).status_code == 303
         for place in all_page_routes():

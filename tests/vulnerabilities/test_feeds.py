@@ -5,14 +5,12 @@ from __future__ import annotations
 import io
 import json
 import lzma
-import shutil
-import subprocess
 import tarfile
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 from msgspec.structs import replace
 
@@ -27,6 +25,7 @@ from garrison.vulnerabilities.feeds.download_client import download_source
 from garrison.vulnerabilities.feeds.file_store import FeedFile, FeedWriter
 from garrison.vulnerabilities.feeds.model import FeedError, FeedSummary, SourceSummary
 from garrison.vulnerabilities.feeds.scores import base_score
+from garrison.vulnerabilities.feeds.sources import zstd
 from garrison.vulnerabilities.rpc import PublishedFeed, PublishFeed
 from garrison.vulnerabilities.verdicts.rows import PackageQuery, case_of
 from garrison.vulnerabilities.verdicts.subject import HostPlatform, InstalledPackage, idle_kernel_reason
@@ -83,10 +82,11 @@ def test_a_damaged_source_is_named_and_the_old_feed_stays(tmp_path: Path, name: 
     assert (tmp_path / "feed").read_bytes() == before
 
 
-@pytest.mark.skipif(not shutil.which("zstd"), reason="zstd is not installed")
-def test_zstandard_archives(tmp_path: Path) -> None:
-    packed = subprocess.run(["zstd", "-c"], input=tar("a.json", CURL), capture_output=True, check=True).stdout
+def test_a_zstandard_archive_is_read_and_a_cut_one_is_refused(tmp_path: Path) -> None:
+    packed = zstd.compress(tar("a.json", CURL))
     assert judged(make_feed(tmp_path, {"debian/a.tar.zst": packed}), "curl", "1-1").startswith("affected")
+    with pytest.raises(FeedError, match=r"a\.tar\.zst cannot be read"):
+        make_feed(tmp_path, {"debian/a.tar.zst": packed[:-1]})
 
 
 def test_doubt_is_never_a_guess(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -204,12 +204,12 @@ def test_former_feeds_thin_out_evenly(tmp_path: Path, monkeypatch: pytest.Monkey
 def test_a_download_repeats_only_after_a_change(tmp_path: Path) -> None:
     changed, asked = "Tue, 01 Dec 2026 00:00:00 GMT", []
     answers = [
-        httpx.Response(200, headers={"Last-Modified": changed}, content=b"{}"),
-        httpx.Response(304),
-        httpx.Response(503),
+        httpx2.Response(200, headers={"Last-Modified": changed}, content=b"{}"),
+        httpx2.Response(304),
+        httpx2.Response(503),
     ]
-    with httpx.Client(
-        transport=httpx.MockTransport(lambda request: asked.append(request) or answers.pop(0))
+    with httpx2.Client(
+        transport=httpx2.MockTransport(lambda request: asked.append(request) or answers.pop(0))
     ) as client:
         download_source(client, "kev", tmp_path)
         download_source(client, "kev", tmp_path)

@@ -10,7 +10,7 @@ import logging
 from garrison.config.outputs import kinds, mail, stock
 from garrison.outputs.destination import Destination, OutputContext
 
-_LIBRARIES = ("aiokafka", "httpcore")
+_LIBRARIES = ("aiokafka", "httpcore2")
 """These libraries log texts of the peer, which may repeat a secret. Their errors reach our log through the output."""
 
 

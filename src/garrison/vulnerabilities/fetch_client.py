@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import ssl
 
-import httpx
+import httpx2
 
 from garrison.config.settings import without_secrets
 from garrison.vulnerabilities.dependencies import VulnerabilityDependencies
@@ -22,11 +22,11 @@ async def fetch_feed(deps: VulnerabilityDependencies) -> None:
     config, upload = deps.config, deps.entropy.bytes(8).hex()
     user, _, password = config.proxy_credentials.partition(":")
     try:
-        proxy = httpx.Proxy(config.proxy, auth=(user, password) if user else None) if config.proxy else None
+        proxy = httpx2.Proxy(config.proxy, auth=(user, password) if user else None) if config.proxy else None
         trust = await asyncio.to_thread(ssl.create_default_context)
         async with (
             asyncio.timeout(DOWNLOAD_WITHIN_S),
-            httpx.AsyncClient(proxy=proxy, verify=trust, timeout=SILENCE_S, trust_env=False) as client,
+            httpx2.AsyncClient(proxy=proxy, verify=trust, timeout=SILENCE_S, trust_env=False) as client,
             client.stream("GET", config.url, headers={"Accept-Encoding": "identity"}) as response,
         ):
             if response.status_code != 200:
@@ -34,7 +34,7 @@ async def fetch_feed(deps: VulnerabilityDependencies) -> None:
             async for piece in response.aiter_raw(PIECE_BYTES):
                 await asyncio.to_thread(deps.folder.append, upload, piece)
         await deps.run_audited(ImportFeed(upload, config.signer), "feed fetch")
-    except (httpx.HTTPError, httpx.InvalidURL, TimeoutError) as error:
+    except (httpx2.HTTPError, httpx2.InvalidURL, TimeoutError) as error:
         raise FeedError(without_secrets(str(error)) or type(error).__name__) from error
     finally:
         deps.folder.upload(upload).unlink(missing_ok=True)

@@ -8,7 +8,7 @@ import stat
 from collections.abc import AsyncIterator
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 
 from garrison.api.http.http_server import HttpServer
@@ -29,7 +29,7 @@ def test_a_call_over_tls(tmp_path: Path) -> None:
             folder = tmp_path / "api/configuration/ssl"
             assert stat.S_IMODE((folder / "server.key").stat().st_mode) == 0o400
             context = ssl.create_default_context(cafile=str(folder / "server.crt"))
-            async with httpx.AsyncClient(verify=context, timeout=60) as client:
+            async with httpx2.AsyncClient(verify=context, timeout=60) as client:
                 done = await client.post(
                     f"{url}/security/user/authenticate",
                     auth=("wazuh", node.words["wazuh"]),
@@ -60,7 +60,7 @@ def test_a_body_that_is_too_long_is_refused_before_it_is_read(tmp_path: Path) ->
     async def work() -> None:
         async with (
             served(tmp_path, own(https={"enabled": False})) as (node, _, url),
-            httpx.AsyncClient(timeout=60) as client,
+            httpx2.AsyncClient(timeout=60) as client,
         ):
             headers = {"Authorization": f"Bearer {node.token}", "Content-Type": "application/json"}
             path = f"{url}/security/roles"
@@ -112,7 +112,7 @@ def test_silent_and_slow_peers_lose_their_connection_and_others_are_served(
             trickling[1].write(
                 f"{head}Content-Type: application/json\r\nContent-Length: 100\r\n\r\n{{".encode()
             )
-            async with httpx.AsyncClient(timeout=60) as client:
+            async with httpx2.AsyncClient(timeout=60) as client:
                 assert (await client.get(f"{url}/security/users/me")).status_code == 401
             assert await _closed(silent[0]) == b"" and await _closed(slow[0]) == b""
             assert b"408" in (await _closed(trickling[0])).split(b"\r\n")[0]
@@ -136,8 +136,8 @@ def test_one_address_does_not_take_all_places(tmp_path: Path, monkeypatch: pytes
             more = await asyncio.open_connection(ADDRESS, port)
             more[1].write(b"GET")
             assert await _closed(more[0]) == b"" and server.port.connection_limit.refused == 1
-            other = httpx.AsyncHTTPTransport(local_address="127.77.3.9")
-            async with httpx.AsyncClient(transport=other, timeout=60) as client:
+            other = httpx2.AsyncHTTPTransport(local_address="127.77.3.9")
+            async with httpx2.AsyncClient(transport=other, timeout=60) as client:
                 assert (await client.get(f"{url}/security/users/me")).status_code == 401
             for _, writer in (*mine, more):
                 writer.close()
@@ -151,14 +151,14 @@ def test_cors_is_off_unless_it_is_switched_on(tmp_path: Path) -> None:
     async def work() -> None:
         async with (
             served(tmp_path / "off", own(https={"enabled": False})) as (_, _, url),
-            httpx.AsyncClient(timeout=60) as client,
+            httpx2.AsyncClient(timeout=60) as client,
         ):
             reply = await client.options(f"{url}/security/users/me", headers=asked)
             assert reply.status_code == 405 and "access-control-allow-origin" not in reply.headers
         cors = {"enabled": True, "source_route": "https://console.example"}
         async with (
             served(tmp_path / "on", own(https={"enabled": False}, cors=cors)) as (_, _, url),
-            httpx.AsyncClient(timeout=60) as client,
+            httpx2.AsyncClient(timeout=60) as client,
         ):
             reply = await client.options(f"{url}/security/users/me", headers=asked)
             assert reply.status_code == 200
@@ -174,7 +174,7 @@ def test_only_trusted_proxies_report_the_client_address(tmp_path: Path) -> None:
         access = {"max_login_attempts": 1, "max_request_per_minute": 0, "trusted_proxies": proxies}
         async with (
             served(folder, own(https={"enabled": False}, access=access)) as (_, _, url),
-            httpx.AsyncClient(timeout=60) as client,
+            httpx2.AsyncClient(timeout=60) as client,
         ):
             found = [
                 await client.post(
@@ -220,7 +220,7 @@ def test_a_closed_stream_keeps_nothing(tmp_path: Path) -> None:
         async with served(tmp_path, own(https={"enabled": False})) as (node, _, url):
             headers = {"Authorization": f"Bearer {node.token}"}
             async with (
-                httpx.AsyncClient(timeout=60) as client,
+                httpx2.AsyncClient(timeout=60) as client,
                 client.stream("GET", url + STREAM, headers=headers) as reply,
             ):
                 assert reply.headers["content-type"] == "text/event-stream; charset=utf-8"

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from garrison.cli.main import main
-from garrison.cli.terminal.output import print_table
+from garrison.cli.terminal.output import print_table, table
 
 Capture = pytest.CaptureFixture[str]
 
@@ -84,3 +84,17 @@ def test_a_table_holds_no_terminal_code(capsys: Capture) -> None:
     print_table(["a", "b", "c"], [[0, None, "x\x1b[2J\ny"]])
     header, row = capsys.readouterr().out.splitlines()
     assert header == "A  B  C" and row.startswith("0  -  x") and row.isprintable()
+
+
+def test_wide_characters_keep_the_columns_aligned() -> None:
+    assert table(["name", "id"], [["主机", 1], ["web-1", 2]]) == "NAME   ID\n主机   1\nweb-1  2"
+
+
+def test_a_narrow_terminal_gets_every_character_within_its_width(monkeypatch: pytest.MonkeyPatch) -> None:
+    rows = [["001", "[red]" + "x" * 60]]
+    monkeypatch.setenv("COLUMNS", "30")
+    assert len(table(["id", "text"], rows).splitlines()) == 2, "a pipe gets whole rows"
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    lines = table(["id", "text"], rows).splitlines()
+    assert max(map(len, lines)) <= 30
+    assert "".join(lines[1:]).replace(" ", "") == "001[red]" + "x" * 60

@@ -9,7 +9,7 @@ from contextlib import AbstractContextManager, contextmanager
 from itertools import chain
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 
 from tests.outputs.peers import program, running
@@ -57,7 +57,7 @@ def java(name: str) -> list[str]:
 
 
 @contextmanager
-def opensearch(folder: Path, port: int) -> Iterator[httpx.Client]:
+def opensearch(folder: Path, port: int) -> Iterator[httpx2.Client]:
     """Yield a client of a node with its data in `folder`. The end of the block kills the node."""
     settings = {
         "path.home": folder,
@@ -71,7 +71,7 @@ def opensearch(folder: Path, port: int) -> Iterator[httpx.Client]:
     command = [*java("opensearch"), HERE / "StartOpenSearch.java", *chain(*settings.items())]
     with (
         running(command, port, folder),
-        httpx.Client(base_url=f"http://127.0.0.1:{port}", timeout=200, trust_env=False) as client,
+        httpx2.Client(base_url=f"http://127.0.0.1:{port}", timeout=200, trust_env=False) as client,
     ):
         client.get("/_cluster/health?wait_for_status=yellow&timeout=180s").raise_for_status()
         yield client

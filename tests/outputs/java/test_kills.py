@@ -7,7 +7,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from tests.losses.site import LINE, Line, Site
@@ -16,7 +16,7 @@ from tests.outputs.lab import indexer_section
 from tests.support.ports import free_port
 
 
-def indexed(peer: httpx.Client) -> Counter[Line]:
+def indexed(peer: httpx2.Client) -> Counter[Line]:
     found: Counter[Line] = Counter()
     peer.post("/_refresh")
     page = peer.get("/wazuh-alerts-*/_search?scroll=1m&size=10000&_source=full_log")

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from garrison.hosts import tables
@@ -26,21 +26,21 @@ from tests.vulnerabilities.lab import DEBIAN, A, B, deb, make_feed
 
 
 @pytest.fixture(scope="module")
-def peer(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx.Client]:
+def peer(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx2.Client]:
     with opensearch(tmp_path_factory.mktemp("opensearch"), free_port()) as client:
         yield client
 
 
-def lab_of(root: Path, peer: httpx.Client, options: str = "") -> OutputLab:
+def lab_of(root: Path, peer: httpx2.Client, options: str = "") -> OutputLab:
     return OutputLab(root, indexer_section(str(peer.base_url), options=options), timeout_s=200)
 
 
-def search(peer: httpx.Client, index: str, **request: Any) -> Any:
+def search(peer: httpx2.Client, index: str, **request: Any) -> Any:
     peer.post("/_refresh")
     return peer.post(f"/{index}/_search", json=request).raise_for_status().json()
 
 
-def test_a_repeated_alert_is_stored_once_in_the_index_of_its_day(tmp_path: Path, peer: httpx.Client) -> None:
+def test_a_repeated_alert_is_stored_once_in_the_index_of_its_day(tmp_path: Path, peer: httpx2.Client) -> None:
     late = alert(
         2, timestamp="2026-11-05T23:30:00.123-0500", data={"url": "日" * 20_000}, syscheck={"size_after": "?"}
     )
@@ -66,7 +66,7 @@ def test_a_repeated_alert_is_stored_once_in_the_index_of_its_day(tmp_path: Path,
 
 
 def test_a_document_that_does_not_fit_is_stored_with_its_data_as_text(
-    tmp_path: Path, peer: httpx.Client
+    tmp_path: Path, peer: httpx2.Client
 ) -> None:
     misfits = [
         {"srcip": {"a": "b"}},
@@ -85,7 +85,7 @@ def test_a_document_that_does_not_fit_is_stored_with_its_data_as_text(
     assert [json.loads(each["_source"]["data_text"]) for each in hits] == misfits
 
 
-def test_alerts_wait_while_the_index_takes_none(tmp_path: Path, peer: httpx.Client) -> None:
+def test_alerts_wait_while_the_index_takes_none(tmp_path: Path, peer: httpx2.Client) -> None:
     index, shards, block = (
         "/waiting-2026.11.05",
         "cluster.max_shards_per_node",
@@ -109,7 +109,7 @@ def test_alerts_wait_while_the_index_takes_none(tmp_path: Path, peer: httpx.Clie
         assert lab.deliver().delivered == 3 and not lab.dead_letters()
 
 
-def test_the_next_host_takes_over_and_its_template_stays(tmp_path: Path, peer: httpx.Client) -> None:
+def test_the_next_host_takes_over_and_its_template_stays(tmp_path: Path, peer: httpx2.Client) -> None:
     peer.put("/_template/site", json={"index_patterns": ["site-*"]})
     section = indexer_section(
         f"http://127.0.0.1:{free_port()}", str(peer.base_url), options="<index_prefix>site-</index_prefix>"
@@ -119,7 +119,7 @@ def test_the_next_host_takes_over_and_its_template_stays(tmp_path: Path, peer: h
     assert list(peer.get("/_template/*site*").json()) == ["site"]
 
 
-def test_a_composable_template_of_the_site_is_used(tmp_path: Path, peer: httpx.Client) -> None:
+def test_a_composable_template_of_the_site_is_used(tmp_path: Path, peer: httpx2.Client) -> None:
     peer.put(
         "/_index_template/stream", json={"index_patterns": ["stream-*"], "data_stream": {}}
     ).raise_for_status()
@@ -131,7 +131,7 @@ def test_a_composable_template_of_the_site_is_used(tmp_path: Path, peer: httpx.C
 @pytest.mark.parametrize(
     ("schema", "term"), [("ecs", {"source.ip": "203.0.113.0/24"}), ("ocsf", {"time": "2026-11-05"})]
 )
-def test_other_schemas(tmp_path: Path, peer: httpx.Client, schema: str, term: dict[str, str]) -> None:
+def test_other_schemas(tmp_path: Path, peer: httpx2.Client, schema: str, term: dict[str, str]) -> None:
     with lab_of(tmp_path, peer, f"<schema>{schema}</schema>") as lab:
         assert not lab.deliver(alert(1)).problem
         assert search(peer, f"garrison-{schema}-*", query={"term": term})["hits"]["total"]["value"] == 1
@@ -144,7 +144,7 @@ def test_other_schemas(tmp_path: Path, peer: httpx.Client, schema: str, term: di
 
 
 def test_the_state_indexes_follow_the_hosts(
-    tmp_path: Path, peer: httpx.Client, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, peer: httpx2.Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("garrison.outputs.states.index_client.PAGE_DOCUMENTS", 2)
     hotfixes = "wazuh-states-inventory-hotfixes-site"
@@ -200,7 +200,7 @@ def test_the_state_indexes_follow_the_hosts(
         assert search(peer, hotfixes)["hits"]["total"]["value"] == 5
 
 
-def test_a_real_node_adds_and_deletes_findings(tmp_path: Path, peer: httpx.Client) -> None:
+def test_a_real_node_adds_and_deletes_findings(tmp_path: Path, peer: httpx2.Client) -> None:
     def cves() -> set[str]:
         found = search(peer, "wazuh-states-vulnerabilities-*", query={"term": {"agent.name": agent.name}})
         return {hit["_source"]["vulnerability"]["id"] for hit in found["hits"]["hits"]}

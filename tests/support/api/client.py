@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 
 from tests.support.wait import MAX_PAUSE_S, NO_MASTER
 
@@ -31,7 +31,7 @@ class ApiClient:
 
     def __init__(self, address: str, port: int, user: str, password: str) -> None:
         self.url = f"https://{address}:{port}"
-        self.client = httpx.Client(verify=False, timeout=90)
+        self.client = httpx2.Client(verify=False, timeout=90)
         done = self.client.post(f"{self.url}/security/user/authenticate", auth=(user, password))
         assert done.status_code == 200, done.text
         self.token = done.json()["data"]["token"]
@@ -53,7 +53,7 @@ class ApiClient:
         kind: str = "application/octet-stream",
         if_match: str = "",
         **query: Any,
-    ) -> httpx.Response:
+    ) -> httpx2.Response:
         """Return the response with any status.
 
         The call is repeated during an election, unless `expect` names the status of that refusal.
@@ -97,11 +97,11 @@ class ApiClient:
         return self.ask("DELETE", path, expect=expect, **query)
 
 
-def _values(done: httpx.Response) -> Any:
+def _values(done: httpx2.Response) -> Any:
     return done.json() if "json" in done.headers.get("content-type", "") else done.text
 
 
-def _is_election(done: httpx.Response) -> bool:
+def _is_election(done: httpx2.Response) -> bool:
     if done.status_code < 400 or "json" not in done.headers.get("content-type", ""):
         return False
     return bool(done.json().get("error") == NO_MASTER)

@@ -6,8 +6,8 @@ import argparse
 import sys
 from pathlib import Path
 
-from garrison.cli.cluster.tables import table
 from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.terminal.output import table
 from garrison.cli.time_text import utc_text
 from garrison.cluster.control.client import print_json
 from garrison.cluster.rpc.configuration import (

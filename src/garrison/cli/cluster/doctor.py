@@ -8,7 +8,7 @@ import sys
 from collections.abc import Sequence
 
 from garrison.cli.cluster.status_text import problem_lines
-from garrison.cli.cluster.tables import table
+from garrison.cli.terminal.output import table
 from garrison.cluster.control.client import find_home, print_json
 from garrison.cluster.network.doctor_client import examine, probe_balancer
 from garrison.cluster.network.findings import BalancerProbe, Examination, balancer_findings, findings

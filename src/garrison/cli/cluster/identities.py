@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import argparse
 
-from garrison.cli.cluster.tables import table
 from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.terminal.output import table
 from garrison.cli.time_text import utc_text
 from garrison.cluster.control.client import print_json
 from garrison.cluster.rpc.members import ListIdentities, RevokeIdentities

@@ -7,9 +7,9 @@ import sys
 import time
 
 from garrison.cli.cluster.drain import seconds
-from garrison.cli.cluster.tables import table
 from garrison.cli.target.client import CommandTarget
 from garrison.cli.target.options import add_target_options, find_target
+from garrison.cli.terminal.output import table
 from garrison.cluster.control.client import NotRunning, print_json
 from garrison.cluster.rpc.failover import Rebalance, RebalancePreview, RebalanceProgress, ShowRebalance
 from garrison.core.errors import Refused

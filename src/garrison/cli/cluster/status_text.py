@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from garrison.cli.cluster.tables import table
+from garrison.cli.terminal.output import table
 from garrison.cli.time_text import utc_text
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.roles import quorum

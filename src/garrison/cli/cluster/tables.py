@@ -36,7 +36,7 @@ USAGE = """
     """
 
 
-def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+def _table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Return header and rows as lines, each cell padded to its column's width."""
     lines = [tuple(name.upper() for name in header), *(tuple(map(str, row)) for row in rows)]
     widths = [max(map(len, column)) + 2 for column in zip(*lines, strict=True)]
@@ -47,7 +47,7 @@ def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 def node_table(nodes: Iterable[ListedNode]) -> str:
     """Return the output of `-l`."""
     rows = [[node.name, node.type, node.version, node.address] for node in nodes]
-    return table(["name", "type", "version", "address"], rows)
+    return _table(["name", "type", "version", "address"], rows)
 
 
 def agent_table(agents: Iterable[ListedAgent]) -> str:
@@ -63,7 +63,7 @@ def agent_table(agents: Iterable[ListedAgent]) -> str:
         ]
         for agent in agents
     ]
-    return table(["id", "name", "ip", "status", "version", "node name"], rows)
+    return _table(["id", "name", "ip", "status", "version", "node name"], rows)
 
 
 def health_brief(health: HealthReport) -> str:

@@ -10,8 +10,7 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
-from garrison.cli.cluster.tables import table
-from garrison.cli.terminal.output import add_json_option, print_error
+from garrison.cli.terminal.output import add_json_option, print_error, table
 from garrison.cluster.control.client import add_home_option, find_home, print_json
 from garrison.config.home import Home
 from garrison.config.model import HistoryConfig

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from garrison.cli.cluster.tables import table
+from garrison.cli.terminal.output import table
 from garrison.cli.time_text import utc_text
 from garrison.history.rehearsal.changes import ChangeSample, RehearsalResult, RuleChange
 from garrison.history.rehearsal.hunt import HuntResult

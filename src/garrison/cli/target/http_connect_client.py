@@ -1,32 +1,32 @@
-"""Makes a blocking httpx client try all addresses of a name side by side. The asynchronous client does this itself."""
+"""Makes a blocking httpx2 client try all addresses of a name side by side. The asynchronous client does this itself."""
 
 from __future__ import annotations
 
 from typing import Any
 
-import httpcore
-import httpx
-from httpcore._backends.sync import SyncStream
+import httpcore2
+import httpx2
+from httpcore2._backends.sync import SyncStream
 
 from garrison.core.connect import open_blocking_socket
 
 
-class _AllAddresses(httpcore.SyncBackend):
+class _AllAddresses(httpcore2.SyncBackend):
     def connect_tcp(
         self, host: str, port: int, timeout: float | None = None, *_: Any, **__: Any
     ) -> SyncStream:
         try:
             return SyncStream(open_blocking_socket((host, port), timeout))
         except TimeoutError as error:
-            raise httpcore.ConnectTimeout("timed out") from error
+            raise httpcore2.ConnectTimeout("timed out") from error
         except OSError as error:
-            raise httpcore.ConnectError(error) from error
+            raise httpcore2.ConnectError(error) from error
 
 
-def http_client(**options: Any) -> httpx.Client:
-    """An `httpx.Client` with these options. httpx has no option for its network backend."""
-    client = httpx.Client(**options)
+def http_client(**options: Any) -> httpx2.Client:
+    """An `httpx2.Client` with these options. httpx2 has no option for its network backend."""
+    client = httpx2.Client(**options)
     for transport in (client._transport, *client._mounts.values()):
-        if isinstance(transport, httpx.HTTPTransport):
+        if isinstance(transport, httpx2.HTTPTransport):
             transport._pool._network_backend = _AllAddresses()
     return client

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-import httpx
+import httpx2
 import jwt
 from msgspec import Struct
 from msgspec.structs import replace
@@ -97,7 +97,7 @@ class RemoteTarget(CommandTarget):
             return response.status_code, self._json_of(response)
 
     @contextmanager
-    def _request(self, method: str, target: str, body: Document | None) -> Iterator[httpx.Response]:
+    def _request(self, method: str, target: str, body: Document | None) -> Iterator[httpx2.Response]:
         if time.time() >= self._renew_at:
             self._renew()
         try:
@@ -112,7 +112,7 @@ class RemoteTarget(CommandTarget):
                         "Content-Type": "application/json",
                         "Accept-Encoding": "identity",
                     },
-                    timeout=httpx.Timeout(CALL_WITHIN_S, connect=CONNECT_WITHIN_S),
+                    timeout=httpx2.Timeout(CALL_WITHIN_S, connect=CONNECT_WITHIN_S),
                 ) as response,
             ):
                 if response.status_code == 401 and (method, target) != ("POST", LOG_IN):
@@ -120,10 +120,10 @@ class RemoteTarget(CommandTarget):
                         f"the token has ended or is invalid: run garrison login --cluster {self._url}"
                     )
                 yield response
-        except (httpx.HTTPError, httpx.InvalidURL) as error:
+        except (httpx2.HTTPError, httpx2.InvalidURL) as error:
             raise NotRunning(f"{self._url}: {_reason(error)}") from error
 
-    def _json_of(self, response: httpx.Response) -> Any:
+    def _json_of(self, response: httpx2.Response) -> Any:
         content = bytearray()
         for piece in response.iter_raw():
             content += piece

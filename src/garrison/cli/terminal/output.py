@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import argparse
+import io
 import os
+import shutil
 import signal
 import sys
 from collections.abc import Callable, Iterable, Sequence
@@ -14,20 +16,63 @@ from garrison.core.log import printable
 MAX_CELL_CHARS = 160
 """A table cuts a longer cell."""
 
+GAP = 2
+"""Spaces between two columns."""
+
 
 def add_json_option(parser: argparse.ArgumentParser) -> None:
     """Add `--json`."""
     parser.add_argument("--json", action="store_true", help="print JSON")
 
 
-def print_table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
-    """Print aligned columns. Cells lose their terminal codes; an empty cell or None becomes `-`."""
+def table(header: Sequence[str], rows: Iterable[Sequence[object]], max_chars: int | None = None) -> str:
+    """Return aligned columns. Cells lose their terminal codes; an empty cell or None becomes `-`.
+
+    On a terminal that is too narrow, long cells take several lines. A pipe always gets one line for each row.
+    """
     lines = [[name.upper() for name in header]]
     lines += [
-        [printable("" if cell is None else str(cell), MAX_CELL_CHARS) or "-" for cell in row] for row in rows
+        [printable("" if cell is None else str(cell), max_chars) or "-" for cell in row] for row in rows
     ]
-    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-    print(*("  ".join(map(str.ljust, line, widths)).rstrip() for line in lines), sep="\n", flush=True)
+    widths = [max(map(_width, column)) for column in zip(*lines, strict=True)]
+    if sys.stdout.isatty() and sum(widths) + GAP * (len(widths) - 1) > (
+        columns := shutil.get_terminal_size().columns
+    ):
+        return _folded_table(lines, columns)
+    padded = (
+        "".join(cell + " " * (width - _width(cell) + GAP) for cell, width in zip(line, widths, strict=True))
+        for line in lines
+    )
+    return "\n".join(line.rstrip() for line in padded)
+
+
+def print_table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
+    """Print a `table` whose cells are cut at MAX_CELL_CHARS."""
+    print(table(header, rows, MAX_CELL_CHARS), flush=True)
+
+
+def _width(text: str) -> int:
+    """The cells that a terminal needs. `rich` is imported late, because most tables do without it."""
+    if text.isascii():
+        return len(text)
+    from rich.cells import cell_len
+
+    return cell_len(text)
+
+
+def _folded_table(lines: list[list[str]], columns: int) -> str:
+    from rich.console import Console
+    from rich.table import Table
+    from rich.text import Text
+
+    grid = Table.grid(padding=(0, GAP))
+    for _ in lines[0]:
+        grid.add_column(overflow="fold")
+    for line in lines:
+        grid.add_row(*map(Text, line))  # a `Text` has no markup
+    output = io.StringIO()
+    Console(file=output, width=columns, color_system=None).print(grid)
+    return "\n".join(line.rstrip() for line in output.getvalue().splitlines())
 
 
 def print_error(error: Exception) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from http.client import responses
 
-import httpx
+import httpx2
 
 from garrison.config.sections.reading import whole
 from garrison.core import version
@@ -45,10 +45,10 @@ def basic_login(username: str, password: str) -> str:
 
 
 class HttpSender:
-    """Keeps connections open. It uses the transport of httpx alone, because the client logs each URL."""
+    """Keeps connections open. It uses the transport of httpx2 alone, because the client logs each URL."""
 
     def __init__(self, tls: ssl.SSLContext, authorization: str) -> None:
-        self._transport = httpx.AsyncHTTPTransport(verify=tls)
+        self._transport = httpx2.AsyncHTTPTransport(verify=tls)
         self._headers = {"User-Agent": f"garrison/{version.GARRISON}", "Content-Type": "application/json"}
         if authorization:
             self._headers["Authorization"] = " ".join(authorization.split())
@@ -57,7 +57,7 @@ class HttpSender:
         self, method: str, url: str, body: bytes = b"", headers: Mapping[str, str] | None = None
     ) -> DestinationAnswer:
         """Return the answer, whatever its status. Raises `DestinationUnavailable`; the caller limits the time."""
-        request = httpx.Request(method, url, content=body, headers={**self._headers, **(headers or {})})
+        request = httpx2.Request(method, url, content=body, headers={**self._headers, **(headers or {})})
         received = bytearray()
         try:
             response = await self._transport.handle_async_request(request)
@@ -68,7 +68,7 @@ class HttpSender:
                         break
             finally:
                 await response.aclose()
-        except httpx.TransportError as error:
+        except httpx2.TransportError as error:
             raise DestinationUnavailable(failure_text(error)) from None
         wait_s = whole(response.headers.get("Retry-After", "")) or 0
         return DestinationAnswer(response.status_code, bytes(received), min(wait_s, MAX_RETRY_AFTER_S))

@@ -149,7 +149,7 @@ class StateIndexSync:
 
     async def _call(self, method: str, path: str, body: bytes, harmless: int) -> bytes | None:
         async with self._connection.started() as indexer:
-            # A thread has imported it by now; the import of httpx would hold up the node.
+            # A thread has imported it by now; the import of httpx2 would hold up the node.
             from garrison.outputs.destinations.indexer.client import IndexerDestination
 
             assert isinstance(indexer, IndexerDestination)

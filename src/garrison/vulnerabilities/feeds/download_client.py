@@ -9,7 +9,7 @@ from contextlib import suppress
 from email.utils import formatdate, parsedate_to_datetime
 from pathlib import Path
 
-import httpx
+import httpx2
 
 from garrison.vulnerabilities.feeds.model import FeedError
 
@@ -38,19 +38,19 @@ _FILES = {
 }
 
 
-def download_source(client: httpx.Client, source: str, folder: Path) -> None:
+def download_source(client: httpx2.Client, source: str, folder: Path) -> None:
     """Renew the files of a source that changed. Raises FeedError; a file is then either old or whole."""
     try:
         for name, url in _files(client, source):
             _download(client, url, folder / name)
-    except (httpx.HTTPError, httpx.InvalidURL) as error:
+    except (httpx2.HTTPError, httpx2.InvalidURL) as error:
         reason = str(error).partition("\n")[0] or type(error).__name__
         raise FeedError(
             f"{source} cannot be downloaded: {reason}. Without internet, use --from FOLDER."
         ) from error
 
 
-def _files(client: httpx.Client, source: str) -> Iterator[tuple[str, str]]:
+def _files(client: httpx2.Client, source: str) -> Iterator[tuple[str, str]]:
     yield from ((name, url) for name, url in _FILES.items() if name.startswith(source + "/"))
     if source == "redhat":
         latest = client.get(f"{_REDHAT}/archive_latest.txt").raise_for_status().text.strip()
@@ -63,7 +63,7 @@ def _files(client: httpx.Client, source: str) -> Iterator[tuple[str, str]]:
                 yield f"alpine/{name}.tar.gz", f"{_ALPINE}/{name}/x86_64/APKINDEX.tar.gz"
 
 
-def _download(client: httpx.Client, url: str, path: Path) -> None:
+def _download(client: httpx2.Client, url: str, path: Path) -> None:
     headers = {"If-Modified-Since": formatdate(path.stat().st_mtime, usegmt=True)} if path.exists() else {}
     with client.stream("GET", url, headers=headers, follow_redirects=True, timeout=SILENCE_S) as response:
         if response.status_code == 304:

@@ -10,8 +10,7 @@ import bz2
 import gzip
 import lzma
 import re
-import shutil
-import subprocess
+import sys
 import tarfile
 import zipfile
 import zlib
@@ -25,11 +24,29 @@ import orjson
 from garrison.vulnerabilities.feeds import csaf, microsoft, openvex, osv, scores, trackers
 from garrison.vulnerabilities.feeds.model import FeedError, SourceRecord, UnusedEntry
 
+if sys.version_info >= (3, 14):
+    from compression import zstd
+else:
+    from backports import zstd
+
 MAX_DOCUMENT_BYTES = 512 * 1024 * 1024
 """One unpacked document of a source. Those about the kernel are the largest."""
 
-_OPENERS: dict[str, Callable[[IO[bytes]], Any]] = {"xz": lzma.open, "gz": gzip.open, "bz2": bz2.open}
-_DAMAGE = (OSError, EOFError, lzma.LZMAError, zlib.error, zipfile.BadZipFile, tarfile.TarError)
+_OPENERS: dict[str, Callable[[IO[bytes]], Any]] = {
+    "xz": lzma.open,
+    "gz": gzip.open,
+    "bz2": bz2.open,
+    "zst": zstd.open,
+}
+_DAMAGE = (
+    OSError,
+    EOFError,
+    lzma.LZMAError,
+    zstd.ZstdError,
+    zlib.error,
+    zipfile.BadZipFile,
+    tarfile.TarError,
+)
 
 _Documents = Iterator[tuple[str, Iterable[SourceRecord]]]
 
@@ -47,15 +64,6 @@ def _unpacked(source: str, name: str, stream: IO[bytes]) -> _Documents:
     stem, _, suffix = name.rpartition(".")
     if suffix in _OPENERS:
         yield from _unpacked(source, stem, _OPENERS[suffix](stream))
-    elif suffix == "zst":
-        if not shutil.which("zstd"):
-            raise FeedError(f"{name} needs the program zstd. Install it, or unpack the file elsewhere.")
-        with subprocess.Popen(["zstd", "-dcq"], stdin=stream, stdout=subprocess.PIPE) as program:
-            assert program.stdout is not None
-            yield from _unpacked(source, stem, program.stdout)
-            _drain(program.stdout)
-        if program.returncode:
-            raise OSError(f"zstd ended with status {program.returncode}")
     elif suffix == "zip":
         with zipfile.ZipFile(stream) as archive:
             for member in archive.namelist():
