@@ -237,7 +237,7 @@ def test_commands_have_these_options(page: Path) -> None:
     """Optional parts stand in brackets, `...` stands for more options, and N, OLD and NEW for numbers."""
     blocks = [block.replace("\\\n", " ") for block in BLOCK.findall(page.read_text("utf-8"))]
     commands = [found for block in blocks for found in OURS.findall(block)]
-    assert len(commands) > 8 or page.name != "README.md"
+    assert len(commands) > 8 or page != ROOT / "README.md"
     parser = cli.make_parser()
     for name, rest in commands:
         options = re.sub(r"[\[\]]|\.\.\.", " ", re.sub(r"\b(N|OLD|NEW)\b", "1", rest)).partition(">")[0]
