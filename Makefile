@@ -12,6 +12,7 @@ COMPILED ?= $(RELEASES)
 REVISION ?= $(shell git rev-list --count HEAD 2>/dev/null || echo 1)
 
 .PHONY: wheels debs packages test-packages
+.PHONY: docs reference pictures
 .PHONY: help demo test test-network test-upgrade test-peers chaos losses check format deps lock clean bench-analysis bench-memory bench-sigma bench-history compiled test-compiled bench-compiled
 
 help:
@@ -32,6 +33,9 @@ help:
 	@echo "make test-compiled, make bench-compiled   the tests of the analysis, and its benchmark, on that form"
 	@echo "make packages      wheels, Debian packages and the container image in dist (as root); parts: make wheels, make debs"
 	@echo "make test-packages   installs them on Debian 12 and 13 with systemd, by docs/install.md (as root)"
+	@echo "make docs          the documentation as a site, in build/docs"
+	@echo "make reference     renews docs/configuration.md from the declarations of the options"
+	@echo "make pictures      renews the pictures in docs/images from a real console"
 	@echo "make deps          Debian packages that some tests need (as root)"
 	@echo "make lock          renews requirements.lock from pyproject.toml"
 
@@ -112,6 +116,16 @@ packages: debs debs-13
 
 test-packages: packages
 	@$(PYTHON) -m pytest -rs --timeout 3600 tests/packages/installed
+
+docs: .venv/.installed
+	@$(PYTHON) -m sphinx -q -W -E -c docs -d build/doctrees . build/docs
+	@echo "The site begins at build/docs/docs/index.html"
+
+reference: .venv/.installed
+	@$(PYTHON) -m scripts.reference.configuration
+
+pictures: .venv/.installed
+	@$(PYTHON) -m tests.console.pictures
 
 format: .venv/.installed
 	@$(PYTHON) -m ruff format src tests

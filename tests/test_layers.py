@@ -47,6 +47,7 @@ REVIEWED = {
     "bench/load/tally.py": "from_json*2 to_json total*4",
     "cli/agent_auth.py": "parse*2",
     "cli/agent_control.py": "__init__*2",
+    "config/options.py": "read_options",
     "cluster/control/client.py": "_shown",
     "node/config_reload.py": "_changed*2 unapplied*2",
     "cluster/settings/commands.py": "_check*2",

@@ -67,6 +67,6 @@ def test_rates() -> None:
 
 
 def test_settings() -> None:
-    assert is_setting("garrison.admit_per_s=500")
-    assert not is_setting("garrison.admit_per_s=500\nother.x=1")
+    assert is_setting("garrison.admission_rate=500")
+    assert not is_setting("garrison.admission_rate=500\nother.x=1")
     assert not is_setting("x")

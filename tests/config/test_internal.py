@@ -54,3 +54,19 @@ def test_levels_must_be_apart_and_lines_must_be_options() -> None:
         "the line is not an option", "the line is not an option", "the line is not an option",
         "agent.normal_level is 90, and agent.warn_level is 90",
     ]  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("former", "present"),
+    [
+        ("garrison.most_agents", "garrison.max_agents"),
+        ("garrison.admit_per_s", "garrison.admission_rate"),
+        ("garrison.engine_away_close", "garrison.quorum_loss_timeout"),
+    ],
+)
+def test_a_former_name_sets_the_same_option_without_a_warning(former: str, present: str) -> None:
+    faults = Diagnostics("f")
+    by_former, by_present = (
+        override(DEFAULTS, f"{name}=7", faults, warns_unused=True) for name in (former, present)
+    )
+    assert by_former == by_present != DEFAULTS and faults.all == []

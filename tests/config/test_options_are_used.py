@@ -19,7 +19,7 @@ def test_every_option_is_read_by_some_code() -> None:
     options = {
         f"{each.__name__}.{field.name}"
         for each in vars(model).values()
-        if is_dataclass(each) and isinstance(each, type)
+        if is_dataclass(each) and isinstance(each, type) and each.__module__ == model.__name__
         for field in fields(each)
     }
     assert len(options) > 100

@@ -146,7 +146,7 @@ def test_new_agents_pass_a_worker_that_is_cut_off_and_its_own_agents_stay(site: 
 
 
 def test_haproxy_keeps_the_agents_of_a_full_node_and_moves_those_of_a_frozen_one(site: Site) -> None:
-    master, worker = start_nodes(site, internal="garrison.most_agents=1\n")
+    master, worker = start_nodes(site, internal="garrison.max_agents=1\n")
     site.generated_balancer(master, "haproxy", "--hash-by-client")
     agents = make_agents(site, ["a1", "a2", "a3", "a4"], STOCK)
     places = connect(site, master, agents)

@@ -23,7 +23,7 @@ from tests.support.peers.stock_agent import StockAgent
 from tests.support.reference import vectors
 from tests.support.wait import until
 
-FORM = {"garrison.acceptors": 2, "garrison.analyzers": 1, "garrison.admit_per_s": 0}
+FORM = {"garrison.acceptors": 2, "garrison.analyzers": 1, "garrison.admission_rate": 0}
 RULE = """<group name="own,"><rule id="100100" level="7"><match>marked by us</match><description>Ours</description>
 </rule></group>"""
 

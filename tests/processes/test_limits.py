@@ -46,7 +46,7 @@ def test_what_is_told() -> None:
     )
     assert not plan.warning
     held_back = plan_processes(BIG, options(maximum=100_000, acceptors=1))
-    assert "garrison.most_agents is 100000, the limit of open files allows 18757" in held_back.warning
+    assert "garrison.max_agents is 100000, the limit of open files allows 18757" in held_back.warning
     small = plan_processes(MachineLimits(files=1 << 20, memory_bytes=GIB, cores=1), options(maximum=500_000))
     assert "the memory of this machine is enough for some" in small.warning
 

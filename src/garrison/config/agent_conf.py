@@ -16,7 +16,11 @@ from itertools import islice
 from string import ascii_lowercase, ascii_uppercase
 from typing import Any
 
+from garrison.config.catalog import AGENT_CONFIG
 from garrison.config.model import AgentConfig, InternalOptions, LabelConfig
+from garrison.config.options import (
+    read_sections,
+)
 from garrison.config.protected import refused_commands
 from garrison.config.sections import agent as agent_sections
 from garrison.config.sections.log_pattern import BadPattern, LogPattern, slow_line
@@ -35,8 +39,7 @@ NO_COMMANDS = {"localfile": {"allow": False}}
 """Rules of an agent without `logcollector.remote_commands=1`."""
 
 MAX_WRONG_PATTERNS = 5
-"""Reported patterns. Finding one may take a tenth of a second, so twice as many double the time of a check; half as many
-take the author more rounds."""
+"""Reported patterns, because finding one may take a tenth of a second."""
 
 SECTIONS = ("syscheck", "rootcheck", "localfile", "client", "client_buffer", "wodle", "labels")
 """Section names in an agent's report of an error, in the order in which stock agents read them.
@@ -46,7 +49,7 @@ Errors outside of a section, such as invalid XML, are reported for the first one
 
 _LOWER = str.maketrans(ascii_uppercase, ascii_lowercase)
 
-_ATTRIBUTES = ("name", "os", "profile", "overwrite")
+_ATTRIBUTES = tuple(declared.name.removeprefix("@") for declared in AGENT_CONFIG.options)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -220,9 +223,7 @@ def _with_section(config: AgentConfig, section: Section) -> AgentConfig:
     if name == "labels":
         return replace(config, labels=_joined(config.labels, read_labels([section])))
     if name == "client_buffer":
-        return replace(
-            config, client_buffer=agent_sections.read_client_buffer([section], config.client_buffer)
-        )
+        return replace(config, client_buffer=read_sections([section], config.client_buffer))
     if name == "client":
         interval = section.interval("force_reconnect_interval", config.client.force_reconnect_interval_s)
         section.finish()

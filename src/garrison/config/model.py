@@ -1,4 +1,4 @@
-"""The configuration as frozen values. A change replaces the whole value. "(ours)" marks options that stock files lack.
+"""The configuration as frozen values. A change replaces the whole value. Fields declare options: see `config.options`.
 
 Defaults and ranges: docs/protocol/manager-tools.md 1.1; docs/protocol/agent-channel.md 2.6, 2.8, 8;
 docs/protocol/rules.md 1.1, 1.2; docs/protocol/alerts.md 3, 5.
@@ -8,12 +8,62 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from enum import IntEnum
-from typing import Literal
+from typing import Literal, TypeVar
 
+from garrison.config.options import (
+    ADDRESS,
+    FLAG,
+    HOST,
+    IGNORED,
+    NETWORK,
+    NO_EFFECT,
+    OWN_FLAG,
+    OWN_TEXT,
+    PATH,
+    PORT,
+    SIZE,
+    TEXT,
+    TEXTS,
+    TIME,
+    WORDS,
+    Option,
+    Options,
+    ValueType,
+    by_section,
+    checked,
+    choice,
+    duration,
+    falling_back,
+    limited,
+    matching,
+    number,
+    option,
+    without_effect,
+    zero_keeps,
+)
 from garrison.config.outputs.model import OutputConfig
+from garrison.config.sections import checks
+from garrison.config.sections.reading import MAX_RULE_LEVEL
 from garrison.config.sections.scans import ScansConfig
 
+T = TypeVar("T")
 Protocol = Literal["tcp", "udp"]
+
+OWN_NODE = "localhost"
+"""Stands in `<nodes>` for this node when `<bind_addr>` does not name its address, because only the host knows it."""
+
+RESERVED_NODES = (OWN_NODE, "NODE_IP", "0.0.0.0", "127.0.1.1")
+EVERYWHERE = ("0.0.0.0", "::")
+
+MIN_AGE_S = 3600
+"""A shorter `<max_age>` is most likely a number of days without its `d`, which would delete everything."""
+
+_NAME = r"[!\"#$%&'\-.0-9:<=>?A-Z\[\\\]^_a-z{|}~]{1,128}"
+_CIPHERS = "HIGH:!ADH:!EXP:!MD5:!RC4:!3DES:!CAMELLIA:@STRENGTH"
+_CLUSTER_PORT = ValueType("1025 to 65534")
+_NETWORKS = ValueType("an address or a network, repeatable")
+_FOLDERS = ValueType("folder, repeatable")
+_URL = matching(r"https?://[^\s@]+", "a URL that begins with https:// or http://, without a password")
 
 
 class WalMode(IntEnum):
@@ -26,43 +76,105 @@ class WalMode(IntEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class BalanceConfig:
-    """`<cluster><balance>` (ours): moves agents from nodes with more load to nodes with less."""
+class BalanceConfig(Options):
+    """`<cluster><balance>`."""
 
-    enabled: bool = False
-    interval_s: int = 60
-    """Seconds between two checks; 10 to 86400."""
-    tolerance_percent: int = 10
-    """Allowed distance of a node's load from the mean; 1 to 100."""
-    batch_size: int = 20
-    """Agents that move at a time; 1 to 500."""
+    enabled: bool = option(
+        False, FLAG, "Lets the master move agents from nodes with more load to nodes with less."
+    )
+    interval_s: int = option(
+        60,
+        limited(duration(10), lambda seconds: seconds <= 86400, "a time from 10s to 1d"),
+        "The time between two checks.",
+    )
+    tolerance_percent: int = option(
+        10,
+        number(1, 100),
+        "The allowed distance of a node's load from the mean, in percent.",
+        name="tolerance",
+    )
+    batch_size: int = option(20, number(1, 500), "The number of agents that move at a time.")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ClusterConfig:
+class ClusterConfig(Options):
     """`<cluster>`. Without the block (`present` is False) the node is alone, and its engine listens on loopback."""
 
     present: bool = False
-    disabled: bool = True
-    name: str = "wazuh"
-    node_name: str = "node01"
-    node_type: Literal["master", "worker"] = "master"
-    key: str = field(default="", repr=False)
-    identity: str | None = None
-    """File of an issued identity, which replaces the key; relative to the home folder (ours)."""
-    port: int = 1516
-    engine_port: int = 1517
-    """Port for connections between engine members (ours)."""
-    bind_addr: str = "0.0.0.0"
-    advertised_addr: str | None = None
-    """The address at which other hosts reach this node, where that is not one of its own (ours)."""
-    nodes: tuple[str, ...] = ()
-    hidden: bool = False
-    engine_path: str | None = None
-    """Path of another nats-server binary than the included one (ours)."""
+    disabled: bool = option(True, OWN_FLAG, "Keeps this node out of the cluster.", shown="`no`")
+    name: str = option(
+        "wazuh",
+        matching(_NAME, "1 to 128 printable characters without blanks"),
+        "The name of the cluster, the same on every node.",
+    )
+    node_name: str = option(
+        "node01",
+        matching(_NAME, "1 to 128 letters, digits, '.', '_' or '-'"),
+        "The name of this node, a different one on every node. Other punctuation becomes `_`.",
+    )
+    node_type: Literal["master", "worker"] = option(
+        "master",
+        by_section(choice("master", "worker")),
+        "A node of the type `master` can become the master, and a `worker` cannot.",
+    )
+    key: str = option(
+        "",
+        ValueType("32 letters and digits"),
+        "The same on every node, and secret, because every host with this key can join the cluster.",
+        is_secret=True,
+    )
+    identity: str | None = option(
+        None,
+        checked(checks.is_inside_home, "a file inside of the home folder, such as etc/node.identity"),
+        "The identity that was issued to this node; it replaces the cluster key.",
+        is_ours=True,
+    )
+    port: int = option(1516, _CLUSTER_PORT, "The port for connections of nodes to the engine.")
+    engine_port: int = option(
+        1517, _CLUSTER_PORT, "The port for connections between engine members.", is_ours=True
+    )
+    bind_addr: str = option(
+        "0.0.0.0",
+        checked(checks.is_host, "an address of this host, or 0.0.0.0 for all of them"),
+        "The address on which the two ports of the cluster listen.",
+    )
+    advertised_addr: str | None = option(
+        None,
+        checked(
+            lambda text: checks.is_host(text) and text not in (*RESERVED_NODES, *EVERYWHERE),
+            "the address or the name at which other hosts reach this node",
+        ),
+        "The address at which the others reach this node, for example behind NAT.",
+        is_ours=True,
+    )
+    nodes: tuple[str, ...] = option(
+        (),
+        ValueType("an address or a host name, repeatable"),
+        "The engine members: one, three or five. Three tolerate the failure of one, and five of two.",
+        name="nodes/node",
+        shown="this node",
+    )
+    hidden: bool = option(False, FLAG, "Leaves the name of the cluster out of alerts.")
+    engine_path: str | None = option(
+        None,
+        matching("(?s)/.*", "the absolute path of a nats-server binary"),
+        "The `nats-server` that this node runs.",
+        shown="found by the node",
+        is_ours=True,
+    )
     balance: BalanceConfig = BalanceConfig()
     lines: tuple[tuple[str, int], ...] = field(default=(), compare=False, repr=False)
     """The line of each option in `ossec.conf`, for faults that only the host reveals."""
+
+    OTHER_OPTIONS = (
+        *without_effect(NO_EFFECT, "socket_timeout connection_timeout"),
+        Option("interval", OWN_TEXT, "Has no effect, and gives a warning."),
+        Option(
+            "haproxy_helper",
+            ValueType("block"),
+            "Has no effect, and gives a warning. Use `garrison balancer-config haproxy`.",
+        ),
+    )
 
     def line_of(self, option: str) -> int:
         """The line of an option of the block, or that of the block itself; 0 without a block."""
@@ -71,37 +183,70 @@ class ClusterConfig:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ForceConfig:
-    """`<auth><force>`: conditions for replacing an agent that has the same name or address. Times in seconds."""
+class ForceConfig(Options):
+    """`<auth><force>`."""
 
-    enabled: bool = True
-    disconnected_time_enabled: bool = True
-    disconnected_time_s: int = 3600
-    after_registration_time_s: int = 3600
-    key_mismatch: bool = True
+    enabled: bool = option(
+        True, FLAG, "Lets a new agent replace a registered one that meets the other conditions."
+    )
+    disconnected_time_enabled: bool = option(
+        True, OWN_FLAG, "With `no`, a connected agent can be replaced too.", name="disconnected_time@enabled"
+    )
+    disconnected_time_s: int = option(
+        3600, TIME, "The old agent must be disconnected for at least this time."
+    )
+    after_registration_time_s: int = option(
+        3600, TIME, "The old agent must be registered for at least this time."
+    )
+    key_mismatch: bool = option(
+        True, FLAG, "Refuses the replacement when the new agent still has the key of the old one."
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class AuthConfig:
-    """`<auth>`: enrollment. `local_ip` (ours) is the address to listen on."""
+class AuthConfig(Options):
+    """`<auth>`: enrollment."""
 
-    disabled: bool = False
-    remote_enrollment: bool = True
-    port: int = 1515
-    local_ip: str | None = None
-    ipv6: bool = False
-    use_source_ip: bool = False
-    purge: bool = False
-    use_password: bool = False
-    ciphers: str = "HIGH:!ADH:!EXP:!MD5:!RC4:!3DES:!CAMELLIA:@STRENGTH"
-    ssl_agent_ca: str | None = None
-    ssl_verify_host: bool = False
-    ssl_manager_cert: str = "etc/sslmanager.cert"
-    ssl_manager_key: str = "etc/sslmanager.key"
-    ssl_auto_negotiate: bool = False
+    disabled: bool = option(False, FLAG, "Switches enrollment off on this node.")
+    remote_enrollment: bool = option(True, FLAG, "Opens the port for enrollment.")
+    port: int = option(1515, PORT, "The port for enrollment.")
+    local_ip: str | None = option(
+        None, ADDRESS, "The address to listen on.", shown="all addresses", is_ours=True
+    )
+    ipv6: bool = option(False, FLAG, "Listens on the addresses of IPv6 too.")
+    use_source_ip: bool = option(
+        False, FLAG, "Lets an agent connect only from the address that it enrolled from."
+    )
+    purge: bool = option(False, FLAG, "Removes an agent without keeping its entry in `client.keys`.")
+    use_password: bool = option(
+        False, FLAG, "Agents need the password in the first line of `etc/authd.pass`."
+    )
+    ciphers: str = option(_CIPHERS, TEXT, "The allowed ciphers, in the notation of OpenSSL.")
+    ssl_agent_ca: str | None = option(None, PATH, "Agents need a certificate that this authority signed.")
+    ssl_verify_host: bool = option(
+        False, FLAG, "With `ssl_agent_ca`, the certificate must also name the agent's address."
+    )
+    ssl_manager_cert: str = option("etc/sslmanager.cert", PATH, "The certificate of the port.")
+    ssl_manager_key: str = option("etc/sslmanager.key", PATH, "The key of that certificate.")
+    ssl_auto_negotiate: bool = option(False, FLAG, "Also allows versions of TLS before 1.2.")
     force: ForceConfig = ForceConfig()
-    allow_higher_versions: bool = True
-    """Newer 4.x agents may enroll. Stock managers have the other default."""
+    allow_higher_versions: bool = option(
+        True,
+        falling_back(FLAG),
+        "Lets newer 4.x agents enroll. The default of 4.14 is `no`.",
+        name="agents/allow_higher_versions",
+    )
+
+    OTHER_OPTIONS = (
+        *without_effect(NO_EFFECT, "limit_maxagents"),
+        Option("force_insert", OWN_FLAG, "Deprecated: write `enabled` in `<force>`."),
+        Option("force_time", ValueType("seconds"), "Deprecated: write `disconnected_time` in `<force>`."),
+        Option(
+            "key_request",
+            ValueType("block"),
+            "Has no effect, and gives a warning. A node looks up unknown agents in the cluster.",
+        ),
+    )
 
     @property
     def is_open(self) -> bool:
@@ -111,58 +256,143 @@ class AuthConfig:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RemoteConfig:
+class RemoteConfig(Options):
     """One `<remote>` block."""
 
-    connection: Literal["secure", "syslog"] = "secure"
-    port: int = 1514
-    protocols: frozenset[Protocol] = frozenset({"tcp"})
+    connection: Literal["secure", "syslog"] = option(
+        "secure",
+        choice("secure", "syslog"),
+        "`secure` serves agents, and `syslog` serves senders without an agent.",
+    )
+    port: int = option(
+        1514, PORT, "The port that agents or senders connect to.", shown="`1514`; `514` for syslog"
+    )
+    protocols: frozenset[Protocol] = option(
+        frozenset({"tcp"}),
+        by_section(choice("tcp", "udp", "tcp,udp")),
+        "The transport: `tcp`, `udp`, or both as `tcp,udp`.",
+        name="protocol",
+        shown="`tcp`; both for syslog",
+    )
     has_default_protocols: bool = False
     """True for syslog without `<protocol>`. It is enough then that one of its two ports can be opened."""
-    local_ip: str | None = None
-    ipv6: bool = False
-    queue_size: int = 131072
-    connection_overtake_time_s: int = 60
-    """Seconds of silence after which a second connection of an agent replaces the first; 0: never."""
-    allow_higher_versions: bool = True
-    proxy_protocol: bool = False
-    """Connections from `proxy_trusted` begin with a PROXY protocol header (ours)."""
-    proxy_trusted: tuple[str, ...] = ()
-    allowed_ips: tuple[str, ...] = ()
-    denied_ips: tuple[str, ...] = ()
+    local_ip: str | None = option(None, ADDRESS, "The address to listen on.", shown="all addresses")
+    ipv6: bool = option(False, falling_back(FLAG), "Listens on the addresses of IPv6 too.")
+    queue_size: int = option(131072, number(1, 2**31 - 1), "The number of received messages that may wait.")
+    connection_overtake_time_s: int = option(
+        60,
+        falling_back(number(0, 3600)),
+        "Seconds of silence after which a second connection of an agent replaces the first; 0: never.",
+    )
+    allow_higher_versions: bool = option(
+        True,
+        falling_back(FLAG),
+        "Lets newer 4.x agents connect. The default of 4.14 is `no`.",
+        name="agents/allow_higher_versions",
+    )
+    proxy_protocol: bool = option(
+        False,
+        FLAG,
+        "Connections from `proxy_trusted` begin with a header of the PROXY protocol.",
+        is_ours=True,
+    )
+    proxy_trusted: tuple[str, ...] = option(
+        (), _NETWORKS, "The balancers that may send that header.", is_ours=True
+    )
+    allowed_ips: tuple[str, ...] = option(
+        (),
+        _NETWORKS,
+        "The senders of syslog, or `any`. Without it, the syslog port stays closed.",
+        name="allowed-ips",
+    )
+    denied_ips: tuple[str, ...] = option(
+        (), _NETWORKS, "The senders of syslog that are refused.", name="denied-ips"
+    )
+
+    OTHER_OPTIONS = without_effect(NO_EFFECT, "rids_closing_time")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class EpsLimit:
-    """`<global><limits><eps>`: a node takes `maximum` events a second, on average over `timeframe_s`; 0: no limit."""
+class EpsLimit(Options):
+    """`<global><limits><eps>`."""
 
-    maximum: int = 0
-    timeframe_s: int = 10
+    maximum: int = option(0, number(0, 100_000), "The events that a node takes in a second; 0: no limit.")
+    timeframe_s: int = option(10, number(1, 3600), "The seconds over which that rate is averaged.")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class GlobalConfig:
-    """`<global>` of a node. Times in seconds, sizes in bytes; 0 means off for the rotation values."""
+class GlobalConfig(Options):
+    """`<global>` of a node."""
 
-    jsonout_output: bool = True
-    alerts_log: bool = True
-    custom_alert_output: str | None = None
-    """Layout of alerts.log, with tokens such as `$RULEID`; None for the standard layout."""
-    logall: bool = False
-    logall_json: bool = False
-    agents_disconnection_time_s: int = 900
-    agents_disconnection_alert_time_s: int = 0
-    rotate_interval_s: int = 0
-    max_output_size: int = 0
+    jsonout_output: bool = option(
+        True,
+        FLAG,
+        "Writes alerts as JSON to `logs/alerts/alerts.json`. It counts as `yes` on a node with outputs.",
+    )
+    alerts_log: bool = option(True, FLAG, "Writes alerts as text to `logs/alerts/alerts.log`.")
+    custom_alert_output: str | None = option(
+        None,
+        matching("(?s).{1,4096}", "a line of at most 4096 characters"),
+        "The layout of `alerts.log`, with tokens such as `$RULEID`.",
+    )
+    logall: bool = option(False, FLAG, "Writes every event as text to `logs/archives/archives.log`.")
+    logall_json: bool = option(False, FLAG, "Writes every event as JSON to `logs/archives/archives.json`.")
+    agents_disconnection_time_s: int = option(
+        900, duration(1), "An agent counts as disconnected after this time without a message."
+    )
+    agents_disconnection_alert_time_s: int = option(
+        0, TIME, "The time from the disconnection to the alert about it."
+    )
+    rotate_interval_s: int = option(
+        0,
+        limited(
+            TIME,
+            lambda seconds: not seconds or 600 <= seconds <= 86400,
+            "0 for no rotation, or a time from 600s to 1d",
+        ),
+        "Starts new alert and archive files after this time, besides each day.",
+    )
+    max_output_size: int = option(
+        0,
+        limited(
+            SIZE,
+            lambda size: not size or 1_000_000 <= size <= 1 << 40,
+            "0 for no limit, or a size from 1000000 to 1024G",
+        ),
+        "Starts a new alert or archive file at this size.",
+    )
     eps: EpsLimit = EpsLimit()
 
+    OTHER_OPTIONS = (
+        Option(
+            "white_list",
+            ValueType("an address, a network or a pattern, repeatable"),
+            "Active responses never block these senders.",
+        ),
+        *without_effect(
+            NO_EFFECT,
+            "compress_alerts cti-url forward_to geoip6_db_path geoip_db_path geoipdb host_information "
+            "integrity_checking picviz_output picviz_socket prelude_log_level prelude_output prelude_profile "
+            "memory_size queue_size rootkit_detection stats update_check zeromq_client_cert zeromq_output "
+            "zeromq_server_cert zeromq_uri",
+        ),
+    )
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class AlertsConfig:
-    """`<alerts>`: the lowest levels of alerts that are written, and that are marked for e-mail."""
+class AlertsConfig(Options):
+    """`<alerts>`."""
 
-    log_alert_level: int = 3
-    email_alert_level: int = 12
+    log_alert_level: int = option(
+        3, number(0, MAX_RULE_LEVEL), "The lowest level of a rule that makes an alert."
+    )
+    email_alert_level: int = option(
+        12,
+        number(0, 255),
+        "The lowest level of alerts that are marked for e-mail. A level above 16 marks none.",
+    )
+
+    OTHER_OPTIONS = without_effect(NO_EFFECT, "use_geoip")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -174,248 +404,561 @@ class FolderConfig:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RulesetConfig:
+class RulesetConfig(Options):
     """`<ruleset>`: the files of the ruleset, relative to the home folder."""
 
-    decoder_dirs: tuple[FolderConfig, ...] = ()
-    rule_dirs: tuple[FolderConfig, ...] = ()
-    decoder_include: tuple[str, ...] = ()
-    rule_include: tuple[str, ...] = ()
-    decoder_exclude: tuple[str, ...] = ()
-    rule_exclude: tuple[str, ...] = ()
-    lists: tuple[str, ...] = ()
+    decoder_dirs: tuple[FolderConfig, ...] = option(
+        (), _FOLDERS, "A folder with decoders.", name="decoder_dir"
+    )
+    rule_dirs: tuple[FolderConfig, ...] = option((), _FOLDERS, "A folder with rules.", name="rule_dir")
+    decoder_include: tuple[str, ...] = option((), TEXTS, "A further file with decoders.")
+    rule_include: tuple[str, ...] = option((), TEXTS, "A further file with rules.", former_name="include")
+    decoder_exclude: tuple[str, ...] = option((), TEXTS, "A file with decoders that is left out.")
+    rule_exclude: tuple[str, ...] = option((), TEXTS, "A file with rules that is left out.")
+    lists: tuple[str, ...] = option(
+        (), TEXTS, "A CDB list that rules can use, such as `etc/lists/NAME`.", name="list"
+    )
+
+    OTHER_OPTIONS = tuple(
+        Option(f"{name}@pattern", ValueType("OS_Regex"), "Only files whose path matches are read.", "`.xml$`")
+        for name in ("decoder_dir", "rule_dir")
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ServerConfig:
-    """One `<client><server>`: a manager of the agent. Times in seconds."""
+class ServerConfig(Options):
+    """One `<client><server>`: a manager of the agent."""
 
-    address: str
-    port: int = 1514
-    protocol: Protocol = "tcp"
-    max_retries: int = 5
-    retry_interval_s: int = 10
-    interface_index: int | None = None
+    address: str = option("", HOST, "The address of a manager or a balancer.", shown="required")
+    port: int = option(1514, PORT, "Its port for agents.")
+    protocol: Protocol = option("tcp", choice("tcp", "udp"), "The transport: `tcp` or `udp`.")
+    max_retries: int = option(5, number(1, 1_000_000), "Rejected tries before the agent enrolls again.")
+    retry_interval_s: int = option(
+        10, number(1, 1_000_000), "The longest pause between two rounds over all managers, in seconds."
+    )
+    interface_index: int | None = option(
+        None, number(0, 1_000_000), "The network interface for a link-local address of IPv6."
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class EnrollmentConfig:
+class EnrollmentConfig(Options):
     """`<client><enrollment>`: how an agent requests its key."""
 
-    enabled: bool = True
-    manager_address: str | None = None
-    port: int = 1515
-    agent_name: str | None = None
-    groups: tuple[str, ...] = ()
-    agent_address: str | None = None
-    ssl_cipher: str = "HIGH:!ADH:!EXP:!MD5:!RC4:!3DES:!CAMELLIA:@STRENGTH"
-    server_ca_path: str | None = None
-    agent_certificate_path: str | None = None
-    agent_key_path: str | None = None
-    authorization_pass_path: str = "etc/authd.pass"
-    auto_method: bool = False
-    delay_after_enrollment_s: int = 20
-    use_source_ip: bool = False
-    interface_index: int | None = None
+    enabled: bool = option(
+        True, FLAG, "Lets the agent request its key; with `no`, add the key to `etc/client.keys` yourself."
+    )
+    manager_address: str | None = option(None, HOST, "The manager for enrollment.", shown="the servers")
+    port: int = option(1515, PORT, "The managers' port for enrollment.")
+    agent_name: str | None = option(
+        None,
+        checked(checks.is_agent_name, "2 to 128 letters, digits, '.', '_' or '-', without '.' at the start"),
+        "The agent's name.",
+        shown="the host's name",
+    )
+    groups: tuple[str, ...] = option((), WORDS, "The agent's groups, which must exist.")
+    agent_address: str | None = option(
+        None, NETWORK, "The address that the manager registers. It excludes `use_source_ip`."
+    )
+    ssl_cipher: str = option(_CIPHERS, TEXT, "The allowed ciphers, in the notation of OpenSSL.")
+    server_ca_path: str | None = option(
+        None, PATH, "The authority of the managers' certificates; without it, they are not checked."
+    )
+    agent_certificate_path: str | None = option(
+        None, PATH, "The agent's certificate, for managers that demand one."
+    )
+    agent_key_path: str | None = option(None, PATH, "The key of that certificate.")
+    authorization_pass_path: str = option(
+        "etc/authd.pass", PATH, "The file with the password for enrollment."
+    )
+    auto_method: bool = option(False, FLAG, "Also allows versions of TLS before 1.2.")
+    delay_after_enrollment_s: int = option(
+        20, TIME, "The time between receiving the key and the first connection."
+    )
+    use_source_ip: bool = option(
+        False, FLAG, "Asks the manager to register the address that the request comes from."
+    )
+    interface_index: int | None = option(
+        None, number(0, 1_000_000), "The network interface for a link-local address of IPv6."
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ClientConfig:
-    """`<client>` of an agent. Times in seconds; 0 for `force_reconnect_interval_s` means never."""
+class ClientConfig(Options):
+    """`<client>` of an agent."""
 
     servers: tuple[ServerConfig, ...] = ()
-    config_profile: str | None = None
-    notify_time_s: int = 20
-    time_reconnect_s: int = 60
-    force_reconnect_interval_s: int = 0
-    ip_update_interval_s: int = 0
-    auto_restart: bool = True
-    crypto_method: Literal["aes", "blowfish"] = "aes"
-    disable_active_response: bool = False
-    local_ip: str | None = None
-    """Source address of the agent's connections."""
+    config_profile: str | None = option(
+        None,
+        TEXT,
+        "Names of this host for the attribute `profile` in the `agent.conf` of groups.",
+        name="config-profile",
+    )
+    notify_time_s: int = option(20, zero_keeps(number(0, 86400)), "Seconds between two keepalives.")
+    time_reconnect_s: int = option(
+        60,
+        zero_keeps(number(0, 7 * 86400)),
+        "Seconds without an answer after which the agent connects again. It must exceed `notify_time`.",
+        name="time-reconnect",
+    )
+    force_reconnect_interval_s: int = option(0, TIME, "The agent connects again after this time; 0: never.")
+    ip_update_interval_s: int = option(0, TIME, "Has no effect but to appear in the running configuration.")
+    auto_restart: bool = option(True, FLAG, "Uses changes in the configuration of groups at once.")
+    crypto_method: Literal["aes", "blowfish"] = option(
+        "aes", choice("aes", "blowfish"), "The encryption of messages."
+    )
+    disable_active_response: bool = option(
+        False, FLAG, "Refuses all active responses.", name="disable-active-response"
+    )
+    local_ip: str | None = option(None, ADDRESS, "The agent's own address for connections.")
     enrollment: EnrollmentConfig = EnrollmentConfig()
 
+    OTHER_OPTIONS = tuple(
+        Option(name, OWN_TEXT, "Deprecated: write `<server>` with its options.")
+        for name in ("server-ip", "server-hostname", "port", "protocol")
+    )
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ClientBufferConfig:
+class ClientBufferConfig(Options):
     """`<client_buffer>`: size and rate limit of the event buffer."""
 
-    disabled: bool = False
-    queue_size: int = 5000
-    events_per_second: int = 500
+    disabled: bool = option(False, FLAG, "Sends events without a rate limit.", former_name="disable")
+    queue_size: int = option(
+        5000, number(1, 100_000), "The events that can wait for the connection.", former_name="length"
+    )
+    events_per_second: int = option(500, number(1, 1000), "The most events that are sent in a second.")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class LabelConfig:
+class LabelConfig(Options):
     """One label of an agent."""
 
-    key: str
-    value: str
-    hidden: bool = False
+    key: str = option(
+        "",
+        OWN_TEXT,
+        "The name of the label. One that begins with `_` is ignored.",
+        name="label@key",
+        shown="required",
+    )
+    value: str = option("", by_section(TEXTS), "A value that the alerts of this host carry.", name="label")
+    hidden: bool = option(False, OWN_FLAG, "Leaves the label out of alerts.", name="label@hidden")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class JournaldFilterConfig:
+class JournaldFilterConfig(Options):
     """One `<filter>` of the journal: an expression that a field must match."""
 
-    field: str
-    pattern: str
-    ignore_if_missing: bool = False
+    field: str = option(
+        "",
+        OWN_TEXT,
+        "The field of the journal, such as `_SYSTEMD_UNIT`.",
+        name="filter@field",
+        shown="required",
+    )
+    pattern: str = option(
+        "",
+        ValueType("PCRE2, repeatable"),
+        "Only entries of the journal whose field matches are sent.",
+        name="filter",
+    )
+    ignore_if_missing: bool = option(
+        False, OWN_FLAG, "An entry without the field passes this filter.", name="filter@ignore_if_missing"
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class LocalfileConfig:
+class LocalfileConfig(Options):
     """One `<localfile>`: a log source. `line` is its line in the file."""
 
-    log_format: str
-    location: str | None = None
-    command: str | None = None
-    alias: str | None = None
-    frequency_s: int = 360
-    only_future_events: bool = True
-    max_size: int = 10 * 1024 * 1024
-    exclude: str | None = None
-    ignore_binaries: bool = False
-    targets: tuple[str, ...] = ("agent",)
-    out_format: str | None = None
-    labels: tuple[LabelConfig, ...] = ()
-    ignore: tuple[str, ...] = ()
-    restrict: tuple[str, ...] = ()
-    age_s: int | None = None
-    query: str | None = None
-    multiline_regex: str | None = None
-    multiline_match: str = "start"
-    multiline_replace: str = "no-replace"
-    multiline_timeout_s: int = 5
+    log_format: str = option("", TEXT, "How the source is split into events.", shown="required")
+    location: str | None = option(
+        None, PATH, "The file that is followed, possibly with wildcards; or `journald`."
+    )
+    command: str | None = option(None, TEXT, "The command of the formats `command` and `full_command`.")
+    alias: str | None = option(None, TEXT, "The name of that command in events.", shown="the command")
+    frequency_s: int = option(
+        360, ValueType("seconds, `hourly`, `daily`"), "The time between two runs of that command."
+    )
+    only_future_events: bool = option(
+        True,
+        FLAG,
+        "With `no`, the agent also sends the lines that were written while it was stopped.",
+        name="only-future-events",
+    )
+    max_size: int = option(
+        10 << 20,
+        by_section(SIZE),
+        "The agent sends at most this much of those lines, and skips the older ones.",
+        name="only-future-events@max-size",
+    )
+    exclude: str | None = option(None, PATH, "Files that match this wildcard are not followed.")
+    ignore_binaries: bool = option(False, FLAG, "Skips files that are not text.")
+    targets: tuple[str, ...] = option(("agent",), WORDS, "Only the target `agent` is served.", name="target")
+    out_format: str | None = option(None, TEXT, "The layout of each event, with tokens such as `$(log)`.")
+    labels: tuple[LabelConfig, ...] = option(
+        (), by_section(TEXTS), "A value that is added to each JSON event.", name="label"
+    )
+    ignore: tuple[str, ...] = option((), TEXTS, "Lines that match this expression are not sent.")
+    restrict: tuple[str, ...] = option((), TEXTS, "Only lines that match this expression are sent.")
+    age_s: int | None = option(None, TIME, "Files that did not change for this time are not followed.")
+    query: str | None = option(
+        None, TEXT, "The query for sources of Windows and macOS, which only stock agents read."
+    )
+    multiline_regex: str | None = option(
+        None, TEXT, "The PCRE2 expression that separates events of the format `multi-line-regex`."
+    )
+    multiline_match: str = option(
+        "start",
+        by_section(choice("start", "all", "end")),
+        "The part of an event that the expression matches.",
+        name="multiline_regex@match",
+    )
+    multiline_replace: str = option(
+        "no-replace",
+        by_section(choice("no-replace", "none", "wspace", "tab")),
+        "The replacement for line ends inside of an event.",
+        name="multiline_regex@replace",
+    )
+    multiline_timeout_s: int = option(
+        5,
+        by_section(number(1, 120)),
+        "Seconds after which an unfinished event is sent.",
+        name="multiline_regex@timeout",
+    )
     filters: tuple[JournaldFilterConfig, ...] = ()
     line: int = 0
 
+    OTHER_OPTIONS = (
+        Option("label@key", OWN_TEXT, "The name of the label.", "required"),
+        *without_effect(NO_EFFECT, "reconnect_time"),
+    )
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class InternalOptions:
-    """`etc/internal_options.conf`, overridden by `etc/local_internal_options.conf`; see `internal.TABLE`."""
 
-    agent_tolerance_s: int = 15
-    agent_warn_level: int = 90
-    agent_normal_level: int = 70
-    agent_min_eps: int = 50
-    agent_state_interval_s: int = 5
-    agent_recv_timeout_s: int = 60
-    agent_remote_conf: int = 1
-    remoted_verify_msg_id: int = 2
-    """Check of message counters. 0: none; 1: each message; 2 (ours): the first message of a connection."""
-    remoted_request_pool: int = 1024
-    remoted_max_attempts: int = 4
-    remoted_request_rto_sec: int = 1
-    remoted_request_rto_msec: int = 0
-    remoted_request_timeout_s: int = 10
-    remoted_response_timeout_s: int = 60
-    remoted_shared_reload_s: int = 10
-    remoted_send_buffer_size: int = 131072
-    remoted_tcp_keepidle_s: int = 30
-    remoted_tcp_keepintvl_s: int = 10
-    remoted_tcp_keepcnt: int = 3
-    remoted_guess_agent_group: int = 0
-    logcollector_remote_commands: int = 0
-    sca_remote_commands: int = 0
-    sca_commands_timeout_s: int = 30
-    maild_grouping: int = 1
-    maild_full_subject: int = 0
-    monitord_delete_old_agents_min: int = 0
-    analysisd_show_hidden_labels: int = 0
-    analysisd_log_fw: int = 1
-    analysisd_default_timeframe_s: int = 360
-    garrison_low_disk_mb: int = 64
-    """A node with less free space under logs/ takes no agents (ours); 0 disables the check."""
-    garrison_detection_memory_mb: int = 256
-    """The memory of all counts, throttles, first-seen lines and stored logs (ours). When it is full, the senders with
-    the largest shares lose their oldest entries, and the status names them."""
-    garrison_admit_per_s: int = 250
-    """New agents that a node admits in a second (ours); 0: no limit."""
-    garrison_max_agents: int = 0
-    """Maximum number of agents of a node (ours); 0: as many as its limit of open files allows."""
-    garrison_agent_eps: int = 5000
-    garrison_agent_kb_per_s: int = 1024
-    """Events, and KiB of unpacked events, that one agent may send in a second (ours); 0: no limit. It is then slowed
-    down, and an alert names it. Stock agents with a buffer send at most 1,000 events a second."""
-    garrison_syslog_eps: int = 20_000
-    garrison_syslog_kb_per_s: int = 8192
-    """The same for one address that sends syslog (ours). It may be a relay of many hosts."""
-    garrison_event_journal: int = 1
-    """The place of the event journal (ours). 0: none; 1: shared memory; 2: queue/; 3: queue/, synced to the disk."""
-    garrison_receipts: int = 1
-    """1: an agent asks its manager for receipts (ours); 0: it sends exactly the messages of a stock agent."""
-    garrison_acceptors: int | None = None
-    """Number of processes for agent connections (ours); 0: only the node's own process; None: the node decides."""
-    garrison_analyzers: int | None = None
-    """Number of processes that analyze events (ours); 0: only the node's own process; None: the node decides."""
-    garrison_engine_away_close_s: int = 0
-    """A node without its engine for this time hands its agents over (ours); 0: it keeps them."""
+def _internal(name: str, default: T, minimum: int, maximum: int, about: str, former_name: str = "") -> T:
+    shown, is_ours = "the node decides" if default is None else "", name.startswith("garrison.")
+    return option(
+        default,
+        number(minimum, maximum),
+        about,
+        name=name,
+        shown=shown,
+        former_name=former_name,
+        is_ours=is_ours,
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RetentionConfig:
-    """`<history><alerts>` or `<events>`. 0 for `max_bytes` means no limit."""
+class InternalOptions(Options):
+    """`etc/internal_options.conf`, overridden by `etc/local_internal_options.conf`."""
 
-    max_age_s: int
-    max_bytes: int = 0
+    agent_tolerance_s: int = _internal(
+        "agent.tolerance",
+        15,
+        0,
+        600,
+        "Seconds for which the agent's buffer is full before the agent reports a flood.",
+    )
+    agent_warn_level: int = _internal(
+        "agent.warn_level", 90, 1, 100, "The fill of the buffer, in percent, at which the agent warns."
+    )
+    agent_normal_level: int = _internal(
+        "agent.normal_level",
+        70,
+        0,
+        99,
+        "The fill of the buffer, in percent, that counts as normal again. It must be below the warn level.",
+    )
+    agent_min_eps: int = _internal(
+        "agent.min_eps", 50, 1, 1000, "The lowest rate that `events_per_second` can set."
+    )
+    agent_state_interval_s: int = _internal(
+        "agent.state_interval",
+        5,
+        0,
+        86400,
+        "Seconds between two updates of the agent's state file; 0: no file.",
+    )
+    agent_recv_timeout_s: int = _internal(
+        "agent.recv_timeout", 60, 1, 600, "Seconds that the agent waits for an answer of a manager."
+    )
+    agent_remote_conf: int = _internal(
+        "agent.remote_conf", 1, 0, 1, "1: the agent uses the `agent.conf` of its groups."
+    )
+    remoted_verify_msg_id: int = _internal(
+        "remoted.verify_msg_id",
+        2,
+        0,
+        2,
+        "The check of message counters. 0: none; 1: each message; 2 (only Garrison): the first message of a connection.",
+    )
+    remoted_request_pool: int = _internal(
+        "remoted.request_pool", 1024, 1, 4096, "The requests to agents that may be open at a time."
+    )
+    remoted_max_attempts: int = _internal(
+        "remoted.max_attempts", 4, 1, 16, "How often a request or its answer is sent over UDP."
+    )
+    remoted_request_rto_sec: int = _internal(
+        "remoted.request_rto_sec", 1, 0, 60, "Seconds between those tries."
+    )
+    remoted_request_rto_msec: int = _internal(
+        "remoted.request_rto_msec", 0, 0, 999, "Milliseconds that are added to those seconds."
+    )
+    remoted_request_timeout_s: int = _internal(
+        "remoted.request_timeout", 10, 1, 600, "Seconds that a request waits for a place in the pool."
+    )
+    remoted_response_timeout_s: int = _internal(
+        "remoted.response_timeout", 60, 1, 3600, "Seconds that a request waits for the agent's answer."
+    )
+    remoted_shared_reload_s: int = _internal(
+        "remoted.shared_reload", 10, 1, 18000, "Seconds between two checks of the shared files."
+    )
+    remoted_send_buffer_size: int = _internal(
+        "remoted.send_buffer_size", 131072, 65536, 1048576, "Bytes that may wait to be sent to one agent."
+    )
+    remoted_tcp_keepidle_s: int = _internal(
+        "remoted.tcp_keepidle", 30, 1, 7200, "Seconds of silence before TCP probes a connection."
+    )
+    remoted_tcp_keepintvl_s: int = _internal(
+        "remoted.tcp_keepintvl", 10, 1, 100, "Seconds between two probes."
+    )
+    remoted_tcp_keepcnt: int = _internal(
+        "remoted.tcp_keepcnt", 3, 1, 50, "Unanswered probes that end the connection."
+    )
+    remoted_guess_agent_group: int = _internal(
+        "remoted.guess_agent_group",
+        0,
+        0,
+        1,
+        "1: an agent without a group gets the group whose files it already has.",
+    )
+    logcollector_remote_commands: int = _internal(
+        "logcollector.remote_commands",
+        0,
+        0,
+        1,
+        "1: the agent runs the commands in a `<localfile>` of `agent.conf`.",
+    )
+    sca_remote_commands: int = _internal(
+        "sca.remote_commands", 0, 0, 1, "1: the agent runs the commands of policies that a manager sent."
+    )
+    sca_commands_timeout_s: int = _internal(
+        "sca.commands_timeout", 30, 1, 300, "Seconds that a command of a policy may take."
+    )
+    maild_grouping: int = _internal("maild.grouping", 1, 0, 1, "1: several alerts share a mail.")
+    maild_full_subject: int = _internal(
+        "maild.full_subject", 0, 0, 1, "1: the subject of a mail has the rule's description."
+    )
+    monitord_delete_old_agents_min: int = _internal(
+        "monitord.delete_old_agents",
+        0,
+        0,
+        9600,
+        "Minutes after which a disconnected agent is removed; 0: never.",
+    )
+    analysisd_show_hidden_labels: int = _internal(
+        "analysisd.show_hidden_labels", 0, 0, 1, "1: alerts also carry hidden labels."
+    )
+    analysisd_log_fw: int = _internal(
+        "analysisd.log_fw", 1, 0, 1, "1: the node writes firewall events to `logs/firewall`."
+    )
+    analysisd_default_timeframe_s: int = _internal(
+        "analysisd.default_timeframe", 360, 60, 3600, "The `timeframe` in seconds of a rule that sets none."
+    )
+    garrison_low_disk_mb: int = _internal(
+        "garrison.low_disk_mb",
+        64,
+        0,
+        1048576,
+        "A node with fewer free MiB under `logs/` takes no agents; 0: no check.",
+    )
+    garrison_detection_memory_mb: int = _internal(
+        "garrison.detection_memory_mb",
+        256,
+        1,
+        1048576,
+        "MiB for all counts, throttles, first-seen lines and stored logs. "
+        "When they are full, the largest senders lose their oldest entries, and the status names them.",
+    )
+    garrison_admit_per_s: int = _internal(
+        "garrison.admission_rate",
+        250,
+        0,
+        100000,
+        "New agents that a node admits in a second; 0: no limit. The others wait.",
+        former_name="garrison.admit_per_s",
+    )
+    garrison_max_agents: int = _internal(
+        "garrison.max_agents",
+        0,
+        0,
+        1000000,
+        "The most agents of a node; 0: as many as its limit of open files allows.",
+        former_name="garrison.most_agents",
+    )
+    garrison_agent_eps: int = _internal(
+        "garrison.agent_eps",
+        5000,
+        0,
+        10000000,
+        "Events that one agent may send in a second; 0: no limit. A faster agent is slowed down, and an alert names it.",
+    )
+    garrison_agent_kb_per_s: int = _internal(
+        "garrison.agent_kb_per_s", 1024, 0, 10000000, "The same limit in KiB of unpacked events."
+    )
+    garrison_syslog_eps: int = _internal(
+        "garrison.syslog_eps",
+        20000,
+        0,
+        10000000,
+        "Events that one sender of syslog may send in a second; 0: no limit.",
+    )
+    garrison_syslog_kb_per_s: int = _internal(
+        "garrison.syslog_kb_per_s", 8192, 0, 10000000, "The same limit in KiB."
+    )
+    garrison_event_journal: int = _internal(
+        "garrison.event_journal",
+        1,
+        0,
+        3,
+        "The place of the write-ahead log of events. "
+        "0: none; 1: shared memory; 2: `queue/`; 3: `queue/`, synced to the disk.",
+    )
+    garrison_receipts: int = _internal(
+        "garrison.receipts",
+        1,
+        0,
+        1,
+        "1: the agent asks its manager for receipts; 0: it sends exactly the messages of a stock agent.",
+    )
+    garrison_acceptors: int | None = _internal(
+        "garrison.acceptors",
+        None,
+        0,
+        64,
+        "The number of processes for connections of agents; 0: the node's own process.",
+    )
+    garrison_analyzers: int | None = _internal(
+        "garrison.analyzers",
+        None,
+        0,
+        1,
+        "The number of processes that analyze events; 0: the node's own process.",
+    )
+    garrison_quorum_loss_timeout_s: int = _internal(
+        "garrison.quorum_loss_timeout",
+        0,
+        0,
+        86400,
+        "Seconds without the engine or its majority after which a node hands its agents over; 0: it keeps them.",
+        former_name="garrison.engine_away_close",
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class HistoryBucketConfig:
+class RetentionConfig(Options):
+    """The limits of one kind of records in `<history>`."""
+
+    max_age_s: int = option(365 * 86400, duration(MIN_AGE_S), "Older records are deleted.")
+    max_bytes: int = option(
+        0,
+        SIZE,
+        "The oldest records are deleted above this size; 0: no limit, else at least a megabyte.",
+        name="max_size",
+    )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HistoryBucketConfig(Options):
     """`<history><s3>`. The usual `AWS_` variables of the environment stand in for empty values."""
 
-    url: str
-    endpoint: str = ""
-    region: str = ""
-    access_key: str = field(default="", repr=False)
-    secret_key: str = field(default="", repr=False)
+    url: str = option(
+        "",
+        matching(r"s3://[a-z0-9][a-z0-9.\-]+(/[\w.\-/]*)?", "a URL such as s3://bucket/prefix"),
+        "The bucket and the prefix for the copies.",
+        shown="required",
+    )
+    endpoint: str = option(
+        "",
+        matching(r"https?://[^\s@]+", "a URL such as https://s3.example.org:9000"),
+        "The server, if it is not that of AWS.",
+    )
+    region: str = option("", TEXT, "The region of the bucket.")
+    access_key: str = option("", TEXT, "The id of the access key. Set both keys, or none.", is_secret=True)
+    secret_key: str = option("", TEXT, "The secret of the access key.", is_secret=True)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class FeedsConfig:
-    """`<feeds>` (ours): a node with a `url` fetches the vulnerability feed for the cluster."""
+class FeedsConfig(Options):
+    """`<feeds>`: a node with a `url` fetches the vulnerability feed for the cluster."""
 
-    url: str = field(default="", repr=False)
-    signer: str = ""
-    proxy: str = ""
-    proxy_credentials: str = field(default="", repr=False)
-    interval_s: int = 86400
-    max_age_s: int = 14 * 86400
-    """0 means no limit."""
+    url: str = option("", _URL, "The address of the feed. It needs `signer`.", is_secret=True)
+    signer: str = option(
+        "",
+        matching("[0-9a-f]{64}", "64 hexadecimal digits"),
+        "The public key that `garrison feeds build` prints.",
+    )
+    proxy: str = option("", _URL, "The proxy for the download.")
+    proxy_credentials: str = option("", TEXT, "The login of that proxy, as `USER:PASSWORD`.", is_secret=True)
+    interval_s: int = option(86400, duration(600), "The time between two downloads.")
+    max_age_s: int = option(14 * 86400, TIME, "The status reports older data as a problem; 0: no limit.")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class HistoryConfig:
-    """`<history>` (ours): limits and copies of the sealed alerts and events."""
+class HistoryConfig(Options):
+    """`<history>`: limits and copies of the sealed alerts and events."""
 
-    alerts: RetentionConfig = RetentionConfig(max_age_s=365 * 86400)
+    alerts: RetentionConfig = RetentionConfig()
     events: RetentionConfig = RetentionConfig(max_age_s=30 * 86400)
     alert_files: RetentionConfig | None = None
     archive_files: RetentionConfig | None = None
     """Limits of the daily files in `logs/alerts` and `logs/firewall`, and of those in `logs/archives`. None: they are
     kept as long as the history keeps alerts."""
-    hosts_max_age_s: int = 90 * 86400
-    """Time for which former states of hosts are kept."""
-    keeps_events: bool = True
-    max_disk_percent: int = 20
-    seal_after_s: int = 3600
-    """Time after which open records are sealed. Until then they have no copy."""
-    copy_from: tuple[str, ...] = ()
-    """The nodes of whose history this node keeps a copy."""
+    hosts_max_age_s: int = option(
+        90 * 86400,
+        duration(MIN_AGE_S),
+        "The time for which former states of hosts are kept.",
+        name="hosts/max_age",
+    )
+    keeps_events: bool = option(
+        True,
+        FLAG,
+        "Keeps all events for searches and rehearsals, not only the alerts.",
+        name="events/enabled",
+    )
+    max_disk_percent: int = option(
+        20,
+        number(1, 100),
+        "The share of the disk with `logs/` that the history may use. The oldest files are deleted above it.",
+    )
+    seal_after_s: int = option(
+        3600, duration(1), "The time after which open records are sealed. Until then they have no copy."
+    )
+    copy_from: tuple[str, ...] = option(
+        (), TEXTS, "The name of a node of whose history this node keeps a copy."
+    )
     bucket: HistoryBucketConfig | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RuleTestConfig:
+class RuleTestConfig(Options):
     """`<rule_test>`: sessions of the log test. Source: docs/protocol/alerts.md 8.4."""
 
-    enabled: bool = True
-    max_sessions: int = 64
-    """1 to 500. A further session ends the one that was idle longest."""
-    session_timeout_s: int = 900
-    """1 s to a year."""
+    enabled: bool = option(True, FLAG, "Offers the log test.")
+    max_sessions: int = option(
+        64,
+        number(1, 65_534),
+        "A further session ends the one that was idle longest. A number above 500 counts as 500.",
+    )
+    session_timeout_s: int = option(
+        900, duration(1), "An idle session ends after this time, at most after a year."
+    )
+
+    OTHER_OPTIONS = (
+        Option(
+            "threads", ValueType("1 to 65534, `auto`"), "Has no effect, because one loop serves all sessions."
+        ),
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -486,12 +1029,20 @@ class ManagerConfig:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class AgentRespondingConfig:
+class AgentRespondingConfig(Options):
     """`<active-response>` of an agent."""
 
-    disabled: bool = False
-    repeated_offenders_min: tuple[int, ...] = ()
-    """Timeouts in minutes for repeated offenders; the last one counts for all further offenses."""
+    disabled: bool = option(False, FLAG, "Refuses all active responses.")
+    repeated_offenders_min: tuple[int, ...] = option(
+        (),
+        ValueType("up to 5 numbers with commas"),
+        "Timeouts in minutes for repeated offenders. The last one counts for all further offenses.",
+        name="repeated_offenders",
+    )
+
+    OTHER_OPTIONS = without_effect(
+        IGNORED, "ca_store ca_verification command location agent_id level rules_id rules_group timeout"
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -15,11 +15,15 @@ from garrison.config import unused
 from garrison.config.internal import LOCAL_FILE, override
 from garrison.config.model import (
     AgentConfig,
+    AlertsConfig,
     AuthConfig,
     ClientBufferConfig,
     InternalOptions,
     ManagerConfig,
     RemoteConfig,
+)
+from garrison.config.options import (
+    read_sections,
 )
 from garrison.config.outputs.sections import read_outputs
 from garrison.config.pushed import PushedLayer, report_forbidden, sections_of
@@ -97,7 +101,7 @@ def parse_manager(
     config = ManagerConfig(
         outputs=outputs,
         global_=replace(global_, jsonout_output=True) if outputs else global_,
-        alerts=manager_sections.read_alerts(take("alerts")),
+        alerts=read_sections(take("alerts"), AlertsConfig()),
         cluster=read_cluster(sections.take("cluster"), faults),
         auth=auth,
         remotes=remotes,
@@ -185,7 +189,7 @@ def parse_agent(
         scans=scans,
         responding=read_agent_responding(sections.take("active-response")),
         client=agent_sections.read_client(sections.take("client"), faults),
-        client_buffer=agent_sections.read_client_buffer(sections.take("client_buffer"), ClientBufferConfig()),
+        client_buffer=read_sections(sections.take("client_buffer"), ClientBufferConfig()),
         labels=manager_sections.read_labels(sections.take("labels")),
         localfiles=tuple(localfile for localfile in localfiles if localfile is not None),
         internal=_internal(internal, faults),

@@ -107,7 +107,7 @@ class ClusterDuties:
         context, data, internal = self._context, self._data, self._context.config.internal
         limits = AdmissionLimits(
             low_disk_bytes=internal.garrison_low_disk_mb << 20,
-            engine_away_s=float(internal.garrison_engine_away_close_s),
+            engine_away_s=float(internal.garrison_quorum_loss_timeout_s),
         )
         return Admission(
             events.agents,

@@ -258,7 +258,7 @@ class NodeStatus:
             *self._events.analysis.ruleset_reloader.problems(self._context.clock.now().timestamp()),
             self._events.analysis.outputs.reason(),
             *(f"no agents are taken: {reason.value}" for reason in self._closed()),
-            f"{waiting} agents wait for admission (garrison.admit_per_s)" if waiting else "",
+            f"{waiting} agents wait for admission (garrison.admission_rate)" if waiting else "",
             self.refusal() or self._duties.own_entry.placement.doubt,
             self._duties.joining.problem,
             self._engine_problem(),

@@ -82,9 +82,9 @@ def _words(limits: MachineLimits, acceptors: int, analyzers: int, maximum: int) 
 def _warning(wanted: int, by_files: int, by_memory: int) -> str:
     if wanted > by_files:
         return (
-            f"garrison.most_agents is {wanted}, the limit of open files allows {by_files}: raise it (LimitNOFILE, "
+            f"garrison.max_agents is {wanted}, the limit of open files allows {by_files}: raise it (LimitNOFILE, "
             "ulimit -n), or garrison.acceptors."
         )
     if wanted > by_memory:
-        return f"garrison.most_agents is {wanted}, the memory of this machine is enough for some {by_memory}."
+        return f"garrison.max_agents is {wanted}, the memory of this machine is enough for some {by_memory}."
     return ""

@@ -1,8 +1,6 @@
 """The settings in `api.yaml` and `security.yaml`. Pure.
 
-Every key has a default; an unknown key is a fault. Our own keys: `access.trusted_proxies`,
-`access.legacy_global_counter`, `console`, `compat.lenient`, `compat.api_version`.
-Source: docs/protocol/http-api.md 1.2.
+Every key has a default; an unknown key is a fault. Source: docs/protocol/http-api.md 1.2.
 """
 
 from __future__ import annotations
@@ -11,7 +9,7 @@ import ipaddress
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from garrison.core import version
 from garrison.core.errors import ConfigError, Diagnostic
@@ -81,64 +79,119 @@ def _like(pattern: re.Pattern[str], expected: str) -> Check:
     return lambda value: None if isinstance(value, str) and pattern.fullmatch(value) else expected
 
 
-_ALLOW = {"allow": (True, _flag), "exceptions": ([], _texts)}
+class Key(NamedTuple):
+    """One key of the files. docs/configuration.md shows its default, its description and the text of its check."""
+
+    default: Any
+    check: Check
+    about: str
+    is_ours: bool = False
+
+
+_NO_EFFECT = "Has no effect."
+
+
+def _commands(place: str) -> dict[str, Key]:
+    return {
+        "allow": Key(True, _flag, f"Lets uploads contain commands in {place}."),
+        "exceptions": Key([], _texts, "Commands that are allowed all the same, exactly as written."),
+    }
+
 
 KEYS: dict[str, Any] = {
-    "host": (["0.0.0.0", "::"], _hosts),
-    "port": (55000, _whole(0, 65535)),
-    "drop_privileges": (True, _flag),
-    "experimental_features": (False, _flag),
-    "max_upload_size": (10485760, _whole(0, 1 << 30)),
-    "authentication_pool_size": (2, _whole(1, 50)),
-    "intervals": {"request_timeout": (10, _whole(0, 3600))},
+    "host": Key(["0.0.0.0", "::"], _hosts, "The addresses that the API listens on."),
+    "port": Key(55000, _whole(0, 65535), "The port of the API."),
+    "drop_privileges": Key(True, _flag, _NO_EFFECT),
+    "experimental_features": Key(False, _flag, "Serves the paths below `/experimental`."),
+    "max_upload_size": Key(
+        10485760, _whole(0, 1 << 30), "The bytes of a request's body; 0 stands for 1 GiB."
+    ),
+    "authentication_pool_size": Key(2, _whole(1, 50), "The passwords that are checked at a time."),
+    "intervals": {
+        "request_timeout": Key(10, _whole(0, 3600), "Seconds that a GET request may take; 0: no limit.")
+    },
     "https": {
-        "enabled": (True, _flag),
-        "key": ("server.key", _file),
-        "cert": ("server.crt", _file),
-        "use_ca": (False, _flag),
-        "ca": ("ca.crt", _file),
-        "ssl_protocol": ("auto", _one_of("auto", "tls", "tlsv1", "tlsv1.1", "tlsv1.2")),
-        "ssl_ciphers": ("", _text),
+        "enabled": Key(True, _flag, "Serves the API and the console with TLS."),
+        "key": Key("server.key", _file, "The key in `api/configuration/ssl`."),
+        "cert": Key(
+            "server.crt", _file, "The certificate in that folder. The node creates both if none exists."
+        ),
+        "use_ca": Key(False, _flag, "Clients need a certificate."),
+        "ca": Key("ca.crt", _file, "The authority of those certificates, in the same folder."),
+        "ssl_protocol": Key(
+            "auto",
+            _one_of("auto", "tls", "tlsv1", "tlsv1.1", "tlsv1.2"),
+            "The oldest version of TLS. `auto` and `tls` mean 1.2.",
+        ),
+        "ssl_ciphers": Key("", _text, "The allowed ciphers, in the notation of OpenSSL."),
     },
     "logs": {
-        "level": ("info", _one_of("disabled", "critical", "error", "warning", "info", "debug", "debug2")),
-        "format": ("plain", _one_of("plain", "json", "plain,json", "json,plain")),
-        "max_size": {"enabled": (False, _flag), "size": ("1M", _like(_SIZE, "a size as 500K or 10M"))},
-    },
-    "cors": {
-        "enabled": (False, _flag),
-        "source_route": ("*", _text),
-        "expose_headers": ("*", _text),
-        "allow_headers": ("*", _text),
-        "allow_credentials": (False, _flag),
-    },
-    "access": {
-        "max_login_attempts": (50, _whole(1, 1_000_000)),
-        "block_time": (300, _whole(1, 86400 * 365)),
-        "max_request_per_minute": (300, _whole(0, 10_000_000)),
-        "trusted_proxies": ([], _networks),
-        "legacy_global_counter": (False, _flag),
-    },
-    "upload_configuration": {
-        "remote_commands": {"localfile": _ALLOW, "wodle_command": _ALLOW},
-        "limits": {"eps": {"allow": (True, _flag)}},
-        "agents": {"allow_higher_versions": {"allow": (True, _flag)}},
-        "indexer": {"allow": (True, _flag)},
-        "integrations": {
-            "virustotal": {"public_key": {"allow": (True, _flag), "minimum_quota": (240, _whole(0, 1 << 31))}}
+        "level": Key(
+            "info", _one_of("disabled", "critical", "error", "warning", "info", "debug", "debug2"), _NO_EFFECT
+        ),
+        "format": Key("plain", _one_of("plain", "json", "plain,json", "json,plain"), _NO_EFFECT),
+        "max_size": {
+            "enabled": Key(False, _flag, _NO_EFFECT),
+            "size": Key("1M", _like(_SIZE, "a size as 500K or 10M"), _NO_EFFECT),
         },
     },
-    "console": {"enabled": (False, _flag), "host": ([], _hosts), "port": (8443, _whole(0, 65535))},
+    "cors": {
+        "enabled": Key(False, _flag, "Lets pages of other sites call the API."),
+        "source_route": Key("*", _text, "The header `Access-Control-Allow-Origin`."),
+        "expose_headers": Key("*", _text, "The header `Access-Control-Expose-Headers`."),
+        "allow_headers": Key("*", _text, "The header `Access-Control-Allow-Headers`."),
+        "allow_credentials": Key(False, _flag, "Sends the header `Access-Control-Allow-Credentials`."),
+    },
+    "access": {
+        "max_login_attempts": Key(50, _whole(1, 1_000_000), "Failed log-ins until an address is blocked."),
+        "block_time": Key(300, _whole(1, 86400 * 365), "Seconds of that block."),
+        "max_request_per_minute": Key(
+            300, _whole(0, 10_000_000), "Calls of one user from one address; 0: no limit."
+        ),
+        "trusted_proxies": Key([], _networks, "Proxies whose `X-Forwarded-For` is accepted.", is_ours=True),
+        "legacy_global_counter": Key(False, _flag, "Counts the calls of all clients together.", is_ours=True),
+    },
+    "upload_configuration": {
+        "remote_commands": {"localfile": _commands("`<localfile>`"), "wodle_command": _commands("`<wodle>`")},
+        "limits": {"eps": {"allow": Key(True, _flag, "Lets uploads change `<limits><eps>`.")}},
+        "agents": {"allow_higher_versions": {"allow": Key(True, _flag, _NO_EFFECT)}},
+        "indexer": {"allow": Key(True, _flag, _NO_EFFECT)},
+        "integrations": {
+            "virustotal": {
+                "public_key": {
+                    "allow": Key(True, _flag, _NO_EFFECT),
+                    "minimum_quota": Key(240, _whole(0, 1 << 31), _NO_EFFECT),
+                }
+            }
+        },
+    },
+    "console": {
+        "enabled": Key(False, _flag, "Serves the console.", is_ours=True),
+        "host": Key([], _hosts, "The addresses of the console; without any, those of the API.", is_ours=True),
+        "port": Key(8443, _whole(0, 65535), "The port of the console.", is_ours=True),
+    },
     "compat": {
-        "lenient": ([], _leniences),
-        "api_version": (version.PROTOCOL, _like(_API_VERSION, "a version as 4.14.7")),
+        "lenient": Key(
+            [],
+            _leniences,
+            f"Accepts invalid requests of some clients: {', '.join(f'`{name}`' for name in LENIENT)}.",
+            is_ours=True,
+        ),
+        "api_version": Key(
+            version.PROTOCOL,
+            _like(_API_VERSION, "a version as 4.14.7"),
+            "The version in the answer to `GET /`.",
+            is_ours=True,
+        ),
     },
 }
-"""Key -> (default, check), or a group of keys."""
+"""Name -> a `Key`, or a group of keys."""
 
 SECURITY_KEYS: dict[str, Any] = {
-    "auth_token_exp_timeout": (900, _whole(30, 30 * 86400)),
-    "rbac_mode": ("white", _one_of("white", "black")),
+    "auth_token_exp_timeout": Key(900, _whole(30, 30 * 86400), "Seconds for which a token is valid."),
+    "rbac_mode": Key(
+        "white", _one_of("white", "black"), "`white` forbids all that no policy allows; `black` allows it."
+    ),
 }
 
 
@@ -191,7 +244,7 @@ def _effective(given: Any, known: Mapping[str, Any], path: str, key: str, faults
 def _value(given: Any, known: Any, path: str, key: str, faults: list[Diagnostic]) -> Any:
     if isinstance(known, Mapping):
         return _effective(given, known, path, f"{key}.", faults)
-    default, check = known
+    default, check, *_ = known
     if given is None:
         return default
     expected = check(given)

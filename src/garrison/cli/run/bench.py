@@ -395,7 +395,7 @@ def _measure(options: argparse.Namespace, wanted: BenchmarkOptions) -> Result:
     if options.start and wanted.keys is not None:
         raise Refused("--start creates its own agents: do not give --keys")
     if wrong := [word for word in options.set if not bench_options.is_setting(word)]:
-        raise Refused(f"--set {wrong[0]}: give an internal option, such as garrison.admit_per_s=500")
+        raise Refused(f"--set {wrong[0]}: give an internal option, such as garrison.admission_rate=500")
     folder = options.folder or Path(tempfile.mkdtemp(prefix="garrison-bench-"))
     folder.mkdir(parents=True, exist_ok=True)
     own = None

@@ -24,10 +24,9 @@ from garrison.cluster.control.client import NotRunning
 from garrison.cluster.network.host_addresses import outward_address
 from garrison.config import template
 from garrison.config.home import AGENT_FOLDERS, NODE_FOLDERS, Home
-from garrison.config.model import ManagerConfig
+from garrison.config.model import EVERYWHERE, ManagerConfig
 from garrison.config.parse import parse_agent, parse_manager
 from garrison.config.reader import load_kind
-from garrison.config.sections.cluster import EVERYWHERE
 from garrison.config.sections.default_logs import JOURNALD, default_logs
 from garrison.core import version
 from garrison.core.errors import ConfigError, Diagnostic, Refused, StoreError

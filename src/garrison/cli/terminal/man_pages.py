@@ -58,16 +58,22 @@ def _page(parser: argparse.ArgumentParser, summary: str, date: str) -> Iterator[
         for child, about in children.items():
             yield from (".TP", f".BR {_text(_name(child.prog))} (1)", _text(about))
     yield ".SH OPTIONS"
-    formatter = parser._get_formatter()
-    for action in parser._actions:
-        if action.help and action.help != argparse.SUPPRESS:
-            yield from _item(formatter._format_action_invocation(action), formatter._expand_help(action))
+    for option, about in options_of(parser):
+        yield from _item(option, about)
     if parent:
         yield from (".SH SEE ALSO", f".BR {_text(_name(parent))} (1)")
     else:
         yield ".SH ENVIRONMENT"
         for variable, about in ENVIRONMENT.items():
             yield from _item(variable, about)
+
+
+def options_of(parser: argparse.ArgumentParser) -> Iterator[tuple[str, str]]:
+    """Yield each argument of a command as its help shows it, with its description."""
+    formatter = parser._get_formatter()
+    for action in parser._actions:
+        if action.help and action.help != argparse.SUPPRESS:
+            yield formatter._format_action_invocation(action), formatter._expand_help(action)
 
 
 def _name(command: str) -> str:

@@ -38,7 +38,7 @@ class Reason(Enum):
 
     OUTPUTS = "alerts cannot be written: look at the disk under logs/ and at its rights"
     DISK = "the disk under logs/ is almost full: make room there"
-    FULL = "it serves as many agents as it may: add a node, or raise garrison.most_agents and the limit of open files"
+    FULL = "it serves as many agents as it may: add a node, or raise garrison.max_agents and the limit of open files"
     DRAINING = "this node is drained: garrison cluster undrain opens it again"
     ENGINE = "the cluster engine is away for too long: look at the network and at the engine members"
     CUT_OFF = "it is cut off and cannot look up new agents: look at the network and at the engine members"

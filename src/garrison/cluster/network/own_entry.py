@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from garrison.config.model import ManagerConfig
+from garrison.config.model import EVERYWHERE, ManagerConfig
 from garrison.config.sections.checks import is_address, is_loopback
-from garrison.config.sections.cluster import EVERYWHERE
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,9 +16,8 @@ from pathlib import Path
 from garrison.cluster.network.host_addresses import LOOPBACK, in_parallel, outward_address, view_host
 from garrison.cluster.network.own_entry import HostView, local_entries
 from garrison.config.home import Home
-from garrison.config.model import ClusterConfig, ManagerConfig
+from garrison.config.model import EVERYWHERE, OWN_NODE, ClusterConfig, ManagerConfig
 from garrison.config.sections.checks import is_address
-from garrison.config.sections.cluster import EVERYWHERE, OWN_NODE
 from garrison.coordination.identity.bundle import MAX_BYTES, IdentityBundle, decode_bundle
 from garrison.coordination.identity.certificates import (
     IdentityFiles,

@@ -9,8 +9,7 @@ from garrison.cluster.network.host_addresses import in_parallel, view_host
 from garrison.cluster.network.own_entry import closed_ipv6_ports
 from garrison.cluster.network.placement import Placement
 from garrison.cluster.network.survey import Path, PortUse, Survey
-from garrison.config.model import ManagerConfig
-from garrison.config.sections.cluster import EVERYWHERE
+from garrison.config.model import EVERYWHERE, ManagerConfig
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.coordination.nats.probe_client import PortProbe, Prober, try_port
 from garrison.core import version

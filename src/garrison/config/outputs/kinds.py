@@ -4,26 +4,51 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
+from garrison.config.options import (
+    FILE_NAME,
+    TEXT,
+    TEXTS,
+    Option,
+    Options,
+    ValueType,
+    by_section,
+    choice,
+    number,
+    option,
+    read_options,
+    read_value,
+)
 from garrison.config.outputs.model import DestinationConfig, OutputConfig, TlsConfig
 from garrison.config.outputs.options import http_url, output_of, read_filter, read_tls, require
-from garrison.config.sections.checks import file_name_check, is_host
+from garrison.config.sections.checks import is_host
 from garrison.config.sections.reading import Section, whole
+
+_MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class WebhookConfig:
-    """An HTTP receiver. With a `batch_size` of 1 it gets one object, else an array."""
+class WebhookConfig(Options):
+    """An HTTP receiver."""
 
-    url: str = field(repr=False)
-    secret: str = field(repr=False)
-    token: str = field(repr=False)
-    username: str
-    password: str = field(repr=False)
-    batch_size: int
-    tls: TlsConfig | None
+    url: str = option(
+        "",
+        ValueType("an HTTP or HTTPS URL"),
+        "The receiver of the POST requests.",
+        name="hook_url",
+        shown="required",
+        is_secret=True,
+    )
+    secret: str = option("", TEXT, "Signs each request as Standard Webhooks do.", is_secret=True)
+    token: str = option("", TEXT, "A bearer token.", is_secret=True)
+    username: str = option("", TEXT, "The user of a basic login.")
+    password: str = option("", TEXT, "The password of that user.", is_secret=True)
+    batch_size: int = option(
+        1, number(1, 10_000), "The alerts in one request. Above 1, the body is an array."
+    )
+    tls: TlsConfig | None = option(None, ValueType("block"), "The [options of TLS](#ssl).", name="ssl")
 
     @property
     def target(self) -> str:
@@ -40,22 +65,22 @@ def _webhook(section: Section) -> WebhookConfig:
         section.faults.add(
             secret.line, "invalid value for element 'secret'", "expected one line, with Base64 after whsec_"
         )
-    return WebhookConfig(
-        url=http_url(section, url) if url is not None else "",
-        secret=section.text("secret", ""),
-        token=section.text("token", ""),
-        username=section.text("username", ""),
-        password=section.text("password", ""),
-        batch_size=section.number("batch_size", 1, 1, 10_000),
-        tls=read_tls(section),
-    )
+    config = WebhookConfig(url=http_url(section, url) if url is not None else "", tls=read_tls(section))
+    return read_options(section, config)
 
 
 @dataclass(frozen=True, slots=True)
-class MessageOutputConfig:
+class MessageOutputConfig(Options):
     """A service of Apprise. Only the scheme of its URL is shown, because tokens stand in all other parts."""
 
-    url: str = field(repr=False)
+    url: str = option(
+        "",
+        TEXT,
+        "A URL of Apprise, such as `slack://A/B/C`.",
+        name="hook_url",
+        shown="required",
+        is_secret=True,
+    )
 
     @property
     def target(self) -> str:
@@ -70,19 +95,30 @@ def _message(section: Section) -> MessageOutputConfig:
             "invalid value for element 'hook_url'",
             "expected one URL of Apprise, such as slack://A/B/C",
         )
-    return MessageOutputConfig(section.text("hook_url", ""))
+    return read_options(section, MessageOutputConfig())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class BrokerConfig:
+class BrokerConfig(Options):
     """Kafka or NATS. `servers` are `host:port`, and `topic` is the subject of NATS."""
 
-    servers: tuple[str, ...]
-    topic: str
-    username: str
-    password: str = field(repr=False)
-    tls: TlsConfig | None
-    mechanism: str = ""
+    servers: tuple[str, ...] = option((), TEXTS, "A server as `HOST:PORT`.", name="server", shown="required")
+    topic: str = option("", by_section(FILE_NAME), "The topic of Kafka.", shown="required")
+    username: str = option("", TEXT, "The user of the login.")
+    password: str = option("", TEXT, "The password of that user.", is_secret=True)
+    tls: TlsConfig | None = option(None, ValueType("block"), "The [options of TLS](#ssl).", name="ssl")
+    mechanism: str = option(
+        "", by_section(choice(*_MECHANISMS)), "The kind of Kafka's login.", shown="`PLAIN`"
+    )
+
+    OTHER_OPTIONS = (
+        Option(
+            "subject",
+            by_section(FILE_NAME),
+            "The subject of NATS, which needs a JetStream stream.",
+            "required",
+        ),
+    )
 
     @property
     def target(self) -> str:
@@ -95,17 +131,12 @@ def _broker(section: Section, topic: str) -> BrokerConfig:
         host, _, port = element.text.rpartition(":")
         if not (is_host(host.strip("[]")) and 0 < (whole(port) or 0) < 65536):
             section.faults.add(element.line, "invalid value for element 'server'", "expected HOST:PORT")
-    return BrokerConfig(
-        servers=section.texts("server"),
-        topic=section.text(topic, "", file_name_check),
-        username=section.text("username", ""),
-        password=section.text("password", ""),
-        tls=read_tls(section),
-    )
+    config = BrokerConfig(topic=read_value(FILE_NAME, section, topic, ""), tls=read_tls(section))
+    return read_options(section, config)
 
 
 def _kafka(section: Section) -> BrokerConfig:
-    mechanism = section.choice("mechanism", "PLAIN", ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"))
+    mechanism = section.choice("mechanism", "PLAIN", _MECHANISMS)
     return replace(_broker(section, "topic"), mechanism=mechanism)
 
 

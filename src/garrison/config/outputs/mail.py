@@ -8,46 +8,95 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 
 from garrison.config.model import InternalOptions
+from garrison.config.options import (
+    HOST,
+    IGNORED,
+    OWN_FLAG,
+    OWN_TEXT,
+    PORT,
+    TEXT,
+    Option,
+    Options,
+    ValueType,
+    by_section,
+    checked,
+    choice,
+    number,
+    option,
+    options_of,
+    read_options,
+    without_effect,
+)
 from garrison.config.outputs.model import OutputConfig, OutputFilter, TlsConfig
 from garrison.config.outputs.options import output_of, plain_name, read_filter, read_tls, require
-from garrison.config.sections.checks import host_check
+from garrison.config.sections.checks import is_host
 from garrison.config.sections.reading import Section
 
 REPORT_TIMEOUT_S = 3600
 """Time to count and send the alerts of one day."""
 
-GLOBAL_OPTIONS = (
-    "email_from email_idsname email_log_source email_maxperhour email_notification email_reply_to email_to "
-    "helo_server smtp_password smtp_port smtp_security smtp_server smtp_ssl smtp_username"
-).split()
-
 _ADDRESS = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._%+='-]{0,99}(@[A-Za-z0-9.-]{1,253})?")
+_MAILBOX = checked(_ADDRESS.fullmatch, "one address such as soc@example.org")
+_RECIPIENTS = Option(
+    "email_to", ValueType("a mail address, repeatable"), "A recipient. Each one is an output of its own."
+)
 _PORTS = {"none": 25, "starttls": 587, "tls": 465}
 _REPORT_TOPICS = ("group", "category", "rule", "level", "location", "srcip", "user")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class SmtpConfig:
-    """The mail options of `<global>`. A `server` that begins with `/` is a sendmail program."""
+class SmtpConfig(Options):
+    """The mail options of `<global>`."""
 
-    server: str = ""
-    port: int = 0
-    security: str = "none"
-    tls: TlsConfig | None = None
-    username: str = ""
-    password: str = field(default="", repr=False)
-    helo: str = ""
-    sender: str = ""
-    reply_to: str = ""
-    ids_name: str = ""
-    max_per_hour: int = 12
+    server: str = option(
+        "",
+        checked(lambda text: text.startswith("/") or is_host(text), HOST.values),
+        "The mail server. A path that begins with `/` is a sendmail program.",
+        name="smtp_server",
+    )
+    port: int = option(
+        0,
+        PORT,
+        "The port of that server.",
+        name="smtp_port",
+        shown="`25`, `587` or `465`, by `smtp_security`",
+        is_ours=True,
+    )
+    security: str = option(
+        "none", choice(*_PORTS), "The encryption of the connection.", name="smtp_security", is_ours=True
+    )
+    tls: TlsConfig | None = option(
+        None, ValueType("block"), "The [options of TLS](#ssl).", name="smtp_ssl", is_ours=True
+    )
+    username: str = option(
+        "", TEXT, "The user of the login, which needs TLS.", name="smtp_username", is_ours=True
+    )
+    password: str = option(
+        "", TEXT, "The password of that user.", name="smtp_password", is_ours=True, is_secret=True
+    )
+    helo: str = option("", HOST, "The name with which the node greets the server.", name="helo_server")
+    sender: str = option("", _MAILBOX, "The sender of mails.", name="email_from")
+    reply_to: str = option("", _MAILBOX, "The address for replies.", name="email_reply_to")
+    ids_name: str = option("", TEXT, "A name for a header of each mail.", name="email_idsname")
+    max_per_hour: int = option(
+        12,
+        number(1, 1_000_000),
+        "Mails to one recipient in an hour. Further alerts wait for the next hour.",
+        name="email_maxperhour",
+    )
+
+    OTHER_OPTIONS = (
+        Option("email_notification", OWN_FLAG, "Sends alerts by mail.", "`no`"),
+        _RECIPIENTS,
+        *without_effect(IGNORED, "email_log_source"),
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class MailConfig:
+class MailConfig(Options):
     """Alerts for the recipient `target`."""
 
     smtp: SmtpConfig
@@ -56,19 +105,44 @@ class MailConfig:
     is_grouped: bool
     is_limited: bool = True
     """False if mails go at once, and without the limit for each hour."""
-    is_sms: bool = False
+    is_sms: bool = option(
+        False,
+        by_section(choice("full", "default", "sms")),
+        "`sms` sends a short mail for each alert.",
+        name="format",
+        shown="`full`",
+    )
+
+    OTHER_OPTIONS = (
+        _RECIPIENTS,
+        Option(
+            "do_not_delay", ValueType("empty element"), "Sends at once, and without the limit for each hour."
+        ),
+        Option(
+            "do_not_group",
+            ValueType("empty element"),
+            "Sends a mail for each alert, without the limit for each hour.",
+        ),
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class DailyReportConfig:
-    """A daily report for the recipient `target`. `srcip` and `user` select alerts whose field contains the text."""
+class DailyReportConfig(Options):
+    """A daily report for the recipient `target`."""
 
     smtp: SmtpConfig
     target: str
-    title: str
-    srcip: str
-    user: str
-    shows_logs: bool
+    title: str = option("Daily report", TEXT, "The title of the report.")
+    srcip: str = option("", TEXT, "Only alerts whose source address contains this text.")
+    user: str = option("", TEXT, "Only alerts whose user contains this text.")
+    shows_logs: bool = option(False, OWN_FLAG, "Adds the first alerts to the report.", name="showlogs")
+
+    OTHER_OPTIONS = (
+        _RECIPIENTS,
+        Option("rule", OWN_TEXT, "The same as `rule_id`."),
+        Option("category", OWN_TEXT, "The same as `group`."),
+        *without_effect(IGNORED, "type frequency"),
+    )
 
 
 def read_mail(
@@ -77,7 +151,7 @@ def read_mail(
     """Return the outputs for all recipients, each with its section."""
     globals_, blocks, reports, is_on = take("global"), take("email_alerts"), take("reports"), False
     for section in globals_:
-        section.ignore(*GLOBAL_OPTIONS)
+        section.ignore(*(declared.name for declared in options_of(SmtpConfig)))
         is_on = section.flag("email_notification", is_on)
     for section in [] if is_on else blocks:
         section.faults.warn(
@@ -116,21 +190,7 @@ def read_mail(
 def _read_smtp(globals_: Sequence[Section]) -> SmtpConfig:
     smtp = SmtpConfig()
     for section in globals_:
-        smtp = SmtpConfig(
-            server=section.text(
-                "smtp_server", smtp.server, lambda text: None if text.startswith("/") else host_check(text)
-            ),
-            port=section.number("smtp_port", smtp.port, 1, 65535),
-            security=section.choice("smtp_security", smtp.security, _PORTS),
-            tls=read_tls(section, "smtp_ssl") or smtp.tls,
-            username=section.text("smtp_username", smtp.username),
-            password=section.text("smtp_password", smtp.password),
-            helo=section.text("helo_server", smtp.helo, host_check),
-            sender=section.text("email_from", smtp.sender, _address_check),
-            reply_to=section.text("email_reply_to", smtp.reply_to, _address_check),
-            ids_name=section.text("email_idsname", smtp.ids_name),
-            max_per_hour=section.number("email_maxperhour", smtp.max_per_hour, 1, 1_000_000),
-        )
+        smtp = replace(read_options(section, smtp), tls=read_tls(section, "smtp_ssl") or smtp.tls)
     if smtp.security == "none" and (smtp.username or smtp.tls):
         globals_[0].faults.add(
             globals_[0].element.line,
@@ -140,14 +200,10 @@ def _read_smtp(globals_: Sequence[Section]) -> SmtpConfig:
     return replace(smtp, port=smtp.port or _PORTS[smtp.security])
 
 
-def _address_check(text: str) -> str | None:
-    return None if _ADDRESS.fullmatch(text) else "one address such as soc@example.org"
-
-
 def _recipients(section: Section) -> tuple[str, ...]:
     for element in section.each("email_to"):
-        if expected := _address_check(element.text):
-            section.wrong(element, expected)
+        if not _ADDRESS.fullmatch(element.text):
+            section.wrong(element, _MAILBOX.values)
     return section.texts("email_to")
 
 
@@ -178,7 +234,6 @@ def _email_alerts(section: Section, general: MailConfig) -> Iterator[OutputConfi
 def _reports(section: Section, smtp: SmtpConfig) -> Iterator[OutputConfig]:
     if not section.texts("email_to"):
         section.faults.warn(section.element.line, "section <reports> has no effect", "add <email_to>")
-    section.ignore("type", "frequency")
     options = []
     for each in section.element.children:
         if each.name in _REPORT_TOPICS and each.attributes.get("type") == "relation":
@@ -190,14 +245,8 @@ def _reports(section: Section, smtp: SmtpConfig) -> Iterator[OutputConfig]:
                 replace(each, name={"rule": "rule_id", "category": "group"}.get(each.name, each.name))
             )
     section.element = replace(section.element, children=options)
-    report = DailyReportConfig(
-        smtp=smtp,
-        target="",
-        title=section.text("title", "Daily report"),
-        srcip=section.text("srcip", ""),
-        user=section.text("user", ""),
-        shows_logs=section.text("showlogs", "").lower() == "yes",
-    )
+    shows_logs = section.text("showlogs", "").lower() == "yes"
+    report = read_options(section, DailyReportConfig(smtp=smtp, target="", shows_logs=shows_logs))
     recipients = _recipients(section)
     config = output_of(section, "report", "report", report, read_filter(section, group_is_pattern=True))
     return _addressed(replace(config, timeout_s=max(config.timeout_s, REPORT_TIMEOUT_S)), report, recipients)

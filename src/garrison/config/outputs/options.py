@@ -6,16 +6,24 @@ import re
 from collections.abc import Iterable
 from urllib.parse import unquote, urlsplit
 
-from garrison.config.outputs.model import TIMEOUT_S, DestinationConfig, OutputConfig, OutputFilter, TlsConfig
-from garrison.config.sections.checks import file_name_check, is_host
+from garrison.config.options import (
+    read_options,
+    read_sections,
+)
+from garrison.config.outputs.model import (
+    SCHEMAS,
+    DestinationConfig,
+    OutputConfig,
+    OutputFilter,
+    TlsConfig,
+)
+from garrison.config.sections.checks import is_host
 from garrison.config.sections.reading import Section, whole
 from garrison.config.settings import is_secret
 from garrison.config.xml import XmlElement
 from garrison.query.checks import parse_record_query
 from garrison.query.former import former_condition
 from garrison.query.syntax import QueryError
-
-SCHEMAS = ("wazuh", "ecs", "ocsf")
 
 MIN_TOKEN_CHARS = 8
 """Parts of a secret from this length on are masked alone, too."""
@@ -37,17 +45,15 @@ def output_of(
     A destination that sends JSON (`is_json`) has the option `<schema>`.
     """
     config = OutputConfig(
-        name=section.text("output_name", plain_name(name), file_name_check),
+        name=plain_name(name),
         kind=kind,
         destination=destination,
         filter=wanted,
         schema=section.choice("schema", "wazuh", SCHEMAS) if is_json else "wazuh",
-        timeout_s=section.interval("send_timeout", TIMEOUT_S, 1),
         sends_past=section.choice("start_at", "end", ("beginning", "end")) == "beginning",
         secrets=secrets_of(section.element.children),
     )
-    section.finish()
-    return config
+    return read_sections([section], config)
 
 
 def plain_name(text: str) -> str:
@@ -102,13 +108,10 @@ def read_tls(section: Section, name: str = "ssl") -> TlsConfig | None:
     """Return the `<ssl>` block, which has the form of the stock `<indexer>`; None without one."""
     if (block := section.only(name)) is None:
         return None
-    authorities: tuple[str, ...] = ()
-    for each in block.sections("certificate_authorities"):
-        authorities += each.texts("ca")
-        each.finish()
-    config = TlsConfig(
-        authorities=authorities, certificate=block.text("certificate", ""), key=block.text("key", "")
-    )
+    config = read_options(block, TlsConfig())
+    for authorities in block.sections("certificate_authorities"):
+        config = read_options(authorities, config, "certificate_authorities")
+        authorities.finish()
     if config.key:
         require(block, "certificate")
     block.finish()

@@ -5,28 +5,53 @@ Source of names and defaults: src/config/integrator-config.c and csyslogd-config
 
 from __future__ import annotations
 
-import re
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 
-from garrison.config.outputs.model import OutputConfig, TlsConfig
-from garrison.config.outputs.options import SCHEMAS, http_url, output_of, read_filter, read_tls, require
-from garrison.config.sections.checks import file_name_check, host_check
+from garrison.config.options import (
+    FILE_NAME,
+    FLAG,
+    HOST,
+    OWN_FLAG,
+    PORT,
+    TEXT,
+    Option,
+    Options,
+    ValueType,
+    by_section,
+    choice,
+    matching,
+    number,
+    option,
+    read_options,
+)
+from garrison.config.outputs.model import SCHEMAS, OutputConfig, TlsConfig
+from garrison.config.outputs.options import http_url, output_of, read_filter, read_tls, require
 from garrison.config.sections.reading import Section
 from garrison.config.settings import without_secrets
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ScriptConfig:
-    """`<integration>`. The script gets `timeout_s` and `retries` as arguments for its own requests."""
+class ScriptConfig(Options):
+    """`<integration>`."""
 
-    name: str
-    api_key: str = field(repr=False)
-    hook_url: str = field(repr=False)
-    options: str = field(repr=False)
-    is_json: bool
-    max_log: int
-    timeout_s: int
-    retries: int
+    name: str = option(
+        "", FILE_NAME, "The script in `integrations/` that runs for each alert.", shown="required"
+    )
+    api_key: str = option("", TEXT, "The second argument of the script.", is_secret=True)
+    hook_url: str = option("", TEXT, "The third argument of the script.", is_secret=True)
+    options: str = option("", TEXT, "A text that the script gets as a file.", is_secret=True)
+    is_json: bool = option(
+        False,
+        ValueType("`json`"),
+        "Gives the alert as JSON instead of shell variables.",
+        name="alert_format",
+        shown="variables",
+    )
+    max_log: int = option(165, number(165, 1024), "The length of the log line among those variables.")
+    timeout_s: int = option(
+        10, number(0, 86400), "Seconds for each request of the script; an argument for it."
+    )
+    retries: int = option(3, number(0, 1000), "Repeats of such a request; an argument for the script.")
 
     @property
     def target(self) -> str:
@@ -36,16 +61,7 @@ class ScriptConfig:
 def read_integration(section: Section) -> OutputConfig:
     """Return one `<integration>`. Its default time limit leaves room for the script's own retries."""
     require(section, "name")
-    script = ScriptConfig(
-        name=section.text("name", "", file_name_check),
-        api_key=section.text("api_key", ""),
-        hook_url=section.text("hook_url", ""),
-        options=section.text("options", ""),
-        is_json=section.text("alert_format", "").startswith("json"),
-        max_log=section.number("max_log", 165, 165, 1024),
-        timeout_s=section.number("timeout", 10, 0, 86400),
-        retries=section.number("retries", 3, 0, 1000),
-    )
+    script = read_options(section, ScriptConfig(is_json=section.text("alert_format", "").startswith("json")))
     config = output_of(
         section, "script", script.name, script, read_filter(section, "event_location"), is_json=script.is_json
     )
@@ -54,15 +70,22 @@ def read_integration(section: Section) -> OutputConfig:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class SyslogOutputConfig:
-    """`<syslog_output>`. `protocol` (ours) is udp, tcp or tls."""
+class SyslogOutputConfig(Options):
+    """`<syslog_output>`."""
 
-    server: str
-    port: int
-    protocol: str
-    format: str
-    use_fqdn: bool
-    tls: TlsConfig | None
+    server: str = option("", HOST, "The syslog server.", shown="required")
+    port: int = option(514, PORT, "The port of that server.", shown="`514`; `6514` for TLS")
+    protocol: str = option(
+        "udp",
+        by_section(choice("udp", "tcp", "tls")),
+        "The transport. With `<ssl>` it is `tls`.",
+        is_ours=True,
+    )
+    format: str = option("default", choice("default", "cef", "splunk", "json"), "The form of each message.")
+    use_fqdn: bool = option(False, FLAG, "Keeps the domain of the node's host name.")
+    tls: TlsConfig | None = option(
+        None, ValueType("block"), "The [options of TLS](#ssl).", name="ssl", is_ours=True
+    )
 
     @property
     def target(self) -> str:
@@ -76,13 +99,8 @@ def read_syslog_output(section: Section) -> OutputConfig:
     tls = read_tls(section)
     protocols = ("udp", "tcp", "tls") if tls is None else ("tls",)
     protocol = section.choice("protocol", protocols[0], protocols)
-    syslog = SyslogOutputConfig(
-        server=section.text("server", "", host_check),
-        port=section.number("port", 6514 if protocol == "tls" else 514, 1, 65535),
-        protocol=protocol,
-        format=section.choice("format", "default", ("default", "cef", "splunk", "json")),
-        use_fqdn=section.flag("use_fqdn", False),
-        tls=tls,
+    syslog = read_options(
+        section, SyslogOutputConfig(port=6514 if protocol == "tls" else 514, protocol=protocol, tls=tls)
     )
     return output_of(
         section,
@@ -95,16 +113,36 @@ def read_syslog_output(section: Section) -> OutputConfig:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class IndexerConfig:
-    """`<indexer>`. The login, `states` and `index_prefix` are ours; the day follows the prefix."""
+class IndexerConfig(Options):
+    """`<indexer>`."""
 
-    hosts: tuple[str, ...]
-    index_prefix: str
-    username: str
-    password: str = field(repr=False)
-    api_key: str = field(repr=False)
-    tls: TlsConfig | None
-    sends_states: bool
+    hosts: tuple[str, ...] = option(
+        (),
+        ValueType("an HTTP or HTTPS URL, repeatable"),
+        "A server. After a failure, the next one is used.",
+        name="hosts/host",
+        shown="required",
+    )
+    index_prefix: str = option(
+        "wazuh-alerts-4.x-",
+        matching(r"[a-z0-9][a-z0-9._-]{0,99}", "small letters, digits, '.', '_' or '-'"),
+        "The name of the indexes before the day. Other schemas than `wazuh` have `garrison-SCHEMA-`.",
+        is_ours=True,
+    )
+    username: str = option("", TEXT, "The user of the login.", is_ours=True)
+    password: str = option("", TEXT, "The password of that user.", is_ours=True, is_secret=True)
+    api_key: str = option("", TEXT, "An API key instead of that login.", is_ours=True, is_secret=True)
+    tls: TlsConfig | None = option(None, ValueType("block"), "The [options of TLS](#ssl).", name="ssl")
+    sends_states: bool = option(
+        True,
+        FLAG,
+        "Also sends the inventory and the vulnerabilities of hosts.",
+        name="states",
+        shown="`yes` for the schema `wazuh`",
+        is_ours=True,
+    )
+
+    OTHER_OPTIONS = (Option("enabled", OWN_FLAG, "Switches this output on.", "`no`"),)
 
     @property
     def target(self) -> str:
@@ -126,21 +164,8 @@ def read_indexer(section: Section) -> OutputConfig | None:
         hosts += [http_url(block, each).rstrip("/") for each in block.each("host")]
         block.finish()
     schema = section.choice("schema", "wazuh", SCHEMAS)
-    indexer = IndexerConfig(
-        hosts=tuple(hosts),
-        index_prefix=section.text(
-            "index_prefix", "wazuh-alerts-4.x-" if schema == "wazuh" else f"garrison-{schema}-", _prefix_check
-        ),
-        username=section.text("username", ""),
-        password=section.text("password", ""),
-        api_key=section.text("api_key", ""),
-        tls=read_tls(section),
-        sends_states=section.flag("states", schema == "wazuh"),
-    )
+    indexer = IndexerConfig(hosts=tuple(hosts), tls=read_tls(section))
+    if schema != "wazuh":
+        indexer = replace(indexer, index_prefix=f"garrison-{schema}-", sends_states=False)
+    indexer = read_options(section, indexer)
     return replace(output_of(section, "indexer", "indexer", indexer, read_filter(section)), schema=schema)
-
-
-def _prefix_check(text: str) -> str | None:
-    return (
-        None if re.fullmatch(r"[a-z0-9][a-z0-9._-]{0,99}", text) else "small letters, digits, '.', '_' or '-'"
-    )

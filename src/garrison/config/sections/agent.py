@@ -9,13 +9,17 @@ from dataclasses import replace
 from typing import Any, cast
 
 from garrison.config.model import (
-    ClientBufferConfig,
     ClientConfig,
     EnrollmentConfig,
     JournaldFilterConfig,
     LabelConfig,
     LocalfileConfig,
     ServerConfig,
+)
+from garrison.config.options import (
+    HOST,
+    read_options,
+    read_sections,
 )
 from garrison.config.sections import checks
 from garrison.config.sections.reading import Diagnostics, Section, whole
@@ -77,19 +81,9 @@ def _client(section: Section, before: ClientConfig) -> ClientConfig:
     servers = [*before.servers, *filter(None, (_server(server) for server in section.sections("server")))]
     servers += _flat_servers(section)
     enrollment = section.only("enrollment")
-    config = ClientConfig(
+    config = replace(
+        read_options(section, before),
         servers=tuple(servers),
-        config_profile=section.text("config-profile", before.config_profile),
-        notify_time_s=section.number("notify_time", 0, 0, 86400) or before.notify_time_s,
-        time_reconnect_s=section.number("time-reconnect", 0, 0, 86400 * 7) or before.time_reconnect_s,
-        force_reconnect_interval_s=section.interval(
-            "force_reconnect_interval", before.force_reconnect_interval_s
-        ),
-        ip_update_interval_s=section.interval("ip_update_interval", before.ip_update_interval_s),
-        auto_restart=section.flag("auto_restart", before.auto_restart),
-        crypto_method=cast(Any, section.choice("crypto_method", before.crypto_method, ("aes", "blowfish"))),
-        disable_active_response=section.flag("disable-active-response", before.disable_active_response),
-        local_ip=section.text("local_ip", before.local_ip, checks.address_check),
         enrollment=_enrollment(enrollment) if enrollment is not None else before.enrollment,
     )
     section.finish()
@@ -97,17 +91,8 @@ def _client(section: Section, before: ClientConfig) -> ClientConfig:
 
 
 def _server(section: Section) -> ServerConfig | None:
-    address = section.text("address", "", checks.host_check)
-    config = ServerConfig(
-        address=address,
-        port=section.number("port", 1514, 1, 65535),
-        protocol=cast(Any, section.choice("protocol", "tcp", ("tcp", "udp"))),
-        max_retries=section.number("max_retries", 5, 1, 1_000_000),
-        retry_interval_s=section.number("retry_interval", 10, 1, 1_000_000),
-        interface_index=section.number("interface_index", None, 0, 1_000_000),
-    )
-    section.finish()
-    if address in UNSET_ADDRESSES or not address:
+    config = read_sections([section], ServerConfig())
+    if config.address in UNSET_ADDRESSES or not config.address:
         if not section.element.named("address"):
             expected = "add <address>ADDRESS</address>"
             section.faults.add(section.element.line, "<server> has no <address>", expected)
@@ -123,34 +108,15 @@ def _flat_servers(section: Section) -> list[ServerConfig]:
     for name in ("server-ip", "server-hostname"):
         section.warn_deprecated(name, "<server><address>ADDRESS</address></server>")
         for element in section.each(name):
-            if (expected := checks.host_check(element.text)) is not None:
-                section.wrong(element, expected)
+            if not checks.is_host(element.text):
+                section.wrong(element, HOST.values)
             elif element.text not in UNSET_ADDRESSES:
                 servers.append(ServerConfig(address=element.text, port=port, protocol=protocol))
     return servers
 
 
 def _enrollment(section: Section) -> EnrollmentConfig:
-    default = EnrollmentConfig()
-    groups = section.text("groups", "")
-    config = EnrollmentConfig(
-        enabled=section.flag("enabled", default.enabled),
-        manager_address=section.text("manager_address", default.manager_address, checks.host_check),
-        port=section.number("port", default.port, 1, 65535),
-        agent_name=section.text("agent_name", default.agent_name, checks.agent_name_check),
-        groups=tuple(group.strip() for group in groups.split(",")) if groups else (),
-        agent_address=section.text("agent_address", default.agent_address, checks.network_check),
-        ssl_cipher=section.text("ssl_cipher", default.ssl_cipher),
-        server_ca_path=section.text("server_ca_path", default.server_ca_path),
-        agent_certificate_path=section.text("agent_certificate_path", default.agent_certificate_path),
-        agent_key_path=section.text("agent_key_path", default.agent_key_path),
-        authorization_pass_path=section.text("authorization_pass_path", default.authorization_pass_path),
-        auto_method=section.flag("auto_method", default.auto_method),
-        delay_after_enrollment_s=section.interval("delay_after_enrollment", default.delay_after_enrollment_s),
-        use_source_ip=section.flag("use_source_ip", default.use_source_ip),
-        interface_index=section.number("interface_index", default.interface_index, 0, 1_000_000),
-    )
-    section.finish()
+    config = read_sections([section], EnrollmentConfig())
     if config.use_source_ip and config.agent_address:
         line = section.element.line
         found = "<use_source_ip> and <agent_address> exclude each other"
@@ -158,26 +124,10 @@ def _enrollment(section: Section) -> EnrollmentConfig:
     return config
 
 
-def read_client_buffer(sections: list[Section], before: ClientBufferConfig) -> ClientBufferConfig:
-    """All `<client_buffer>` blocks, later ones over `before`."""
-    config = before
-    for section in sections:
-        section.warn_deprecated("disable", "<disabled>")
-        section.warn_deprecated("length", "<queue_size>")
-        config = ClientBufferConfig(
-            disabled=section.flag("disabled", section.flag("disable", config.disabled)),
-            queue_size=section.number(
-                "queue_size", section.number("length", config.queue_size, 1, 100000), 1, 100000
-            ),
-            events_per_second=section.number("events_per_second", config.events_per_second, 1, 1000),
-        )
-        section.finish()
-    return config
-
-
 def read_localfile(section: Section) -> LocalfileConfig | None:
     """One `<localfile>`; None after an error."""
-    log_format = section.text("log_format", "")
+    config = read_options(section, LocalfileConfig())
+    log_format = config.log_format
     is_known = log_format in LOG_FORMATS or _is_multi_line(log_format)
     if not log_format:
         expected = "add one, such as <log_format>syslog</log_format>"
@@ -191,31 +141,17 @@ def read_localfile(section: Section) -> LocalfileConfig | None:
     section.allow("label", "key")
     section.allow("filter", "field", "ignore_if_missing")
     multiline = section.last("multiline_regex")
-    config = LocalfileConfig(
-        log_format=log_format,
-        location=section.text("location", None),
-        command=section.text("command", None),
-        alias=section.text("alias", None),
-        frequency_s=_frequency(section),
-        only_future_events=section.flag("only-future-events", True),
-        max_size=_max_size(section),
-        exclude=section.text("exclude", None),
-        ignore_binaries=section.flag("ignore_binaries", False),
-        targets=tuple(word.strip() for word in section.text("target", "agent").split(",")),
-        out_format=section.text("out_format", None),
+    config = replace(
+        config,
+        frequency_s=_frequency(section, config.frequency_s),
+        max_size=_max_size(section, config.max_size),
         labels=_localfile_labels(section),
-        ignore=section.texts("ignore"),
-        restrict=section.texts("restrict"),
-        age_s=section.interval("age", None),
-        query=section.text("query", None),
-        multiline_regex=multiline.text if multiline else None,
         multiline_match=_word(section, multiline, "match", ("start", "all", "end")),
         multiline_replace=_word(section, multiline, "replace", ("no-replace", "none", "wspace", "tab")),
-        multiline_timeout_s=_multiline_timeout(section, multiline),
+        multiline_timeout_s=_multiline_timeout(section, multiline, config.multiline_timeout_s),
         filters=_filters(section),
         line=section.element.line,
     )
-    section.warn_unused("reconnect_time")
     section.finish()
     if is_known and not _has_source(config):
         missing = "command" if log_format in _COMMAND_FORMATS else "location"
@@ -235,16 +171,15 @@ def _is_multi_line(log_format: str) -> bool:
     return word == "multi-line" and (whole(count.strip()) or 0) > 0
 
 
-def _frequency(section: Section) -> int:
+def _frequency(section: Section, default: int) -> int:
     words = {"hourly": 3600, "daily": 86400}
     element = section.last("frequency")
     if element is not None and element.text in words:
         return words[element.text]
-    return section.number("frequency", 360, 1, 10**9)
+    return section.number("frequency", default, 1, 10**9)
 
 
-def _max_size(section: Section) -> int:
-    default = 10 * 1024 * 1024
+def _max_size(section: Section, default: int) -> int:
     element = section.last("only-future-events")
     text = element.attributes.get("max-size") if element is not None else None
     if element is None or text is None:
@@ -270,13 +205,13 @@ def _word(section: Section, element: XmlElement | None, name: str, words: tuple[
     return element.attributes[name]
 
 
-def _multiline_timeout(section: Section, element: XmlElement | None) -> int:
+def _multiline_timeout(section: Section, element: XmlElement | None, default: int) -> int:
     if element is None or "timeout" not in element.attributes:
-        return 5
+        return default
     seconds = whole(element.attributes["timeout"])
     if seconds is None or not 1 <= seconds <= 120:
         section.wrong_attribute(element, "timeout", "a whole number from 1 to 120")
-        return 5
+        return default
     return seconds
 
 

@@ -58,44 +58,25 @@ def is_agent_name(text: str) -> bool:
     return _AGENT_NAME.fullmatch(text) is not None
 
 
-def host_check(text: str) -> str | None:
-    """Check an address or a host name."""
-    return None if is_host(text) else "an address or a host name"
-
-
-def agent_name_check(text: str) -> str | None:
-    """Check the name of an agent."""
-    return (
-        None if is_agent_name(text) else "2 to 128 letters, digits, '.', '_' or '-', without '.' at the start"
-    )
-
-
-def address_check(text: str) -> str | None:
-    """Check an address."""
-    return None if is_address(text) else "an IPv4 or IPv6 address"
-
-
-def network_check(text: str) -> str | None:
-    """Check an address or a network."""
-    return None if is_network(text) else "an address, or a network such as 10.0.0.0/8"
-
-
 def is_executable(text: str) -> bool:
     """True for a plain path below `active-response/bin`, with the separators of Unix or Windows."""
     return all(_EXECUTABLE.fullmatch(part) for part in re.split(r"[/\\]", text.removeprefix("./")))
 
 
-def executable_check(text: str) -> str | None:
-    """Check that a path does not leave `active-response/bin`. Stock agents refuse such a path too."""
-    return "a file in active-response/bin, without '..'" if ".." in re.split(r"[/\\]", text) else None
+def stays_in_folder(text: str) -> bool:
+    """True for a path without `..`. Stock agents refuse another path for an active response too."""
+    return ".." not in re.split(r"[/\\]", text)
 
 
-def file_name_check(text: str) -> str | None:
-    """Check a name that becomes the name of a file."""
+def is_file_name(text: str) -> bool:
+    """True for a name that can become the name of a file."""
+    return _EXECUTABLE.fullmatch(text) is not None
+
+
+def is_inside_home(text: str) -> bool:
+    """True for a relative path that does not leave the home folder."""
     return (
-        None
-        if _EXECUTABLE.fullmatch(text)
-        else "up to 100 letters, digits, '.', '_' or '-', without a folder"
+        not text.startswith("/") and ".." not in text.split("/") and text.isprintable() and len(text) <= 256
     )
 
 

@@ -1,4 +1,4 @@
-"""`<cluster>`: every option with its default and check. Pure.
+"""Reads `<cluster>`, and checks its options against each other. Pure.
 
 Texts that operators know from stock managers stay as they are. Unlike there, every `<node>` is used, because the cluster
 survives the loss of one of three nodes. Two nodes are refused, because they survive none.
@@ -11,26 +11,18 @@ import re
 from dataclasses import replace
 from typing import Literal, cast
 
-from garrison.config.model import BalanceConfig, ClusterConfig
+from garrison.config.model import EVERYWHERE, OWN_NODE, RESERVED_NODES, ClusterConfig
+from garrison.config.options import (
+    read_options,
+    read_sections,
+)
 from garrison.config.sections.checks import is_host
 from garrison.config.sections.reading import Diagnostics, Section, whole
 from garrison.config.xml import XmlElement
 from garrison.core.log import printable
 
-MAX_BALANCE_INTERVAL_S = 86400
-"""A longer interval would leave the load uneven for more than a day."""
-
-OWN_NODE = "localhost"
-"""Stands in `<nodes>` for this node when `<bind_addr>` does not name its address, because only the host knows it."""
-
-RESERVED_NODES = (OWN_NODE, "NODE_IP", "0.0.0.0", "127.0.1.1")
-EVERYWHERE = ("0.0.0.0", "::")
-
 _KEY = re.compile(r"[A-Za-z0-9_]{32}")
 _UNSAFE_IN_NODE_NAME = re.compile(r"[^A-Za-z0-9._-]|^\.|\.(?=\.)")
-_CLUSTER_NAME = re.compile(r"[!\"#$%&'\-.0-9:<=>?A-Z\[\\\]^_a-z{|}~]{1,128}")
-
-
 _MAKE_KEY = "'openssl rand -hex 16' makes one"
 
 
@@ -41,25 +33,21 @@ def read_cluster(sections: list[Section], faults: Diagnostics) -> ClusterConfig:
     section = sections[-1]
     if len(sections) > 1:
         faults.warn(section.element.line, "there are multiple cluster sections", "only the last one is used")
-    default = ClusterConfig()
+    config = read_options(section, ClusterConfig())
     disabled = _disabled(section)
     nodes = section.only("nodes")
     node_elements = [each for each in nodes.each("node") if each.text] if nodes is not None else []
-    config = ClusterConfig(
+    balance = section.only("balance")
+    config = replace(
+        config,
         present=True,
         disabled=disabled,
-        name=section.text("name", default.name, _check_cluster_name),
-        node_name=_node_name(section, default.node_name),
+        node_name=_safe_node_name(section, config.node_name),
         node_type=_node_type(section),
         key=_key(section, disabled),
-        identity=section.text("identity", default.identity, _check_identity),
-        port=_port(section, "port", default.port),
-        engine_port=_port(section, "engine_port", default.engine_port),
-        bind_addr=section.text("bind_addr", default.bind_addr, _check_address),
-        advertised_addr=section.text("advertised_addr", default.advertised_addr, _check_advertised),
-        hidden=section.flag("hidden", default.hidden),
-        engine_path=section.text("engine_path", default.engine_path, _check_engine_path),
-        balance=_balance(section.only("balance")),
+        port=_port(section, "port", config.port),
+        engine_port=_port(section, "engine_port", config.engine_port),
+        balance=read_sections([balance] if balance else [], config.balance),
         lines=tuple((element.name, element.line) for element in (section.element, *section.element.children)),
     )
     _warn_old_options(section)
@@ -74,30 +62,6 @@ def read_cluster(sections: list[Section], faults: Diagnostics) -> ClusterConfig:
             line = section.element.line
             faults.add(line, "<port> and <engine_port> are the same", "use two different ports")
     return config
-
-
-def _balance(section: Section | None) -> BalanceConfig:
-    default = BalanceConfig()
-    if section is None:
-        return default
-    config = BalanceConfig(
-        enabled=section.flag("enabled", default.enabled),
-        interval_s=_balance_interval(section, default.interval_s),
-        tolerance_percent=section.number("tolerance", default.tolerance_percent, 1, 100),
-        batch_size=section.number("batch_size", default.batch_size, 1, 500),
-    )
-    section.finish()
-    return config
-
-
-def _balance_interval(section: Section, default: int) -> int:
-    interval_s = section.interval("interval", default, min_s=10)
-    if interval_s <= MAX_BALANCE_INTERVAL_S:
-        return interval_s
-    element = section.last("interval")
-    assert element is not None
-    section.wrong(element, "a time from 10s to 1d")
-    return default
 
 
 def _disabled(section: Section) -> bool:
@@ -210,7 +174,6 @@ def _check_nodes(faults: Diagnostics, elements: list[XmlElement]) -> None:
 
 
 def _warn_old_options(section: Section) -> None:
-    section.warn_unused("socket_timeout", "connection_timeout")
     if (element := section.last("interval")) is not None:
         section.faults.warn(element.line, "<interval> is no longer available", "remove it")
     if section.has("haproxy_helper"):
@@ -219,37 +182,9 @@ def _warn_old_options(section: Section) -> None:
         section.faults.warn(line, "<haproxy_helper> has no effect", expected)
 
 
-def _check_cluster_name(text: str) -> str | None:
-    return None if _CLUSTER_NAME.fullmatch(text) else "1 to 128 printable characters without blanks"
-
-
-def _node_name(section: Section, default: str) -> str:
+def _safe_node_name(section: Section, written: str) -> str:
     """Stock managers allow more punctuation. It becomes `_`, because the name is a part of paths and URLs."""
-    written = section.text("node_name", default, _check_node_name)
     name = _UNSAFE_IN_NODE_NAME.sub("_", written)
     if name != written and (element := section.last("node_name")) is not None:
         section.not_honored(element, f"the node's name is {name}")
     return name
-
-
-def _check_node_name(text: str) -> str | None:
-    return None if _CLUSTER_NAME.fullmatch(text) else "1 to 128 letters, digits, '.', '_' or '-'"
-
-
-def _check_engine_path(text: str) -> str | None:
-    return None if text.startswith("/") else "the absolute path of a nats-server binary"
-
-
-def _check_identity(text: str) -> str | None:
-    parts = text.split("/")
-    is_inside = not text.startswith("/") and ".." not in parts and text.isprintable() and len(text) <= 256
-    return None if is_inside else "a file inside of the home folder, such as etc/node.identity"
-
-
-def _check_address(text: str) -> str | None:
-    return None if is_host(text) else "an address of this host, or 0.0.0.0 for all of them"
-
-
-def _check_advertised(text: str) -> str | None:
-    is_valid = is_host(text) and text not in (*RESERVED_NODES, *EVERYWHERE)
-    return None if is_valid else "the address or the name at which other hosts reach this node"

@@ -6,12 +6,10 @@ Source: docs/protocol/agent-channel.md 2.6, 2.8, 8.6; docs/protocol/rules.md 1.1
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any, cast
+from typing import cast
 
 from garrison.config.model import (
-    AlertsConfig,
     AuthConfig,
-    EpsLimit,
     FolderConfig,
     ForceConfig,
     GlobalConfig,
@@ -21,124 +19,43 @@ from garrison.config.model import (
     RulesetConfig,
     RuleTestConfig,
 )
+from garrison.config.options import (
+    NETWORK,
+    Model,
+    read_options,
+    read_sections,
+)
 from garrison.config.sections import checks
-from garrison.config.sections.reading import MAX_RULE_LEVEL, Diagnostics, Section, whole
+from garrison.config.sections.reading import Diagnostics, Section, whole
 from garrison.core.log import printable
-
-_GLOBAL_WITHOUT_EFFECT = (
-    "compress_alerts cti-url forward_to geoip6_db_path geoip_db_path geoipdb host_information "
-    "integrity_checking picviz_output picviz_socket prelude_log_level prelude_output prelude_profile "
-    "memory_size queue_size rootkit_detection stats update_check zeromq_client_cert zeromq_output "
-    "zeromq_server_cert zeromq_uri"
-).split()
-
-_MAX_MAIL_LEVEL = 255
-"""Stock files set a level above 16, the highest of a rule, to get no mail."""
-
-_MAX_LAYOUT = 4_096
-"""Characters of a layout."""
-
-_MIN_ROTATE_S = 600
 
 _MAX_SESSIONS, _MAX_SESSION_S, _MAX_BEFORE_REFUSAL = 500, 31_536_000, 65_534
 """The limits of a stock manager, so that both read `<rule_test>` alike."""
-_MIN_OUTPUT_BYTES, _MAX_OUTPUT_BYTES = 1_000_000, 1 << 40
-"""The range that a stock manager accepts for `<max_output_size>`."""
 
 
 def read_global(sections: list[Section]) -> GlobalConfig:
     """All `<global>` blocks, later ones over earlier ones."""
     config = GlobalConfig()
     for section in sections:
-        config = GlobalConfig(
-            jsonout_output=section.flag("jsonout_output", config.jsonout_output),
-            alerts_log=section.flag("alerts_log", config.alerts_log),
-            custom_alert_output=section.text(
-                "custom_alert_output", config.custom_alert_output, _check_layout
-            ),
-            logall=section.flag("logall", config.logall),
-            logall_json=section.flag("logall_json", config.logall_json),
-            agents_disconnection_time_s=section.interval(
-                "agents_disconnection_time", config.agents_disconnection_time_s, 1
-            ),
-            agents_disconnection_alert_time_s=section.interval(
-                "agents_disconnection_alert_time", config.agents_disconnection_alert_time_s
-            ),
-            rotate_interval_s=_rotate_interval(section, config.rotate_interval_s),
-            max_output_size=_max_output_size(section, config.max_output_size),
-            eps=_eps_limit(section, config.eps),
-        )
-        section.warn_unused(*_GLOBAL_WITHOUT_EFFECT)
-        section.finish()
-    return config
-
-
-def _eps_limit(section: Section, limit: EpsLimit) -> EpsLimit:
-    for limits in section.sections("limits"):
-        for eps in limits.sections("eps"):
-            limit = EpsLimit(
-                maximum=eps.number("maximum", limit.maximum, 0, 100_000),
-                timeframe_s=eps.number("timeframe", limit.timeframe_s, 1, 3600),
-            )
-            eps.finish()
-        limits.finish()
-    return limit
-
-
-def _check_layout(text: str) -> str | None:
-    return None if 0 < len(text) <= _MAX_LAYOUT else f"a line of at most {_MAX_LAYOUT} characters"
-
-
-def _rotate_interval(section: Section, default: int) -> int:
-    seconds = section.interval("rotate_interval", default)
-    element = section.last("rotate_interval")
-    if element is not None and seconds and not _MIN_ROTATE_S <= seconds <= 86400:
-        section.wrong(element, f"0 for no rotation, or a time from {_MIN_ROTATE_S}s to 1d")
-        return default
-    return seconds
-
-
-def _max_output_size(section: Section, default: int) -> int:
-    size = section.size("max_output_size", default)
-    element = section.last("max_output_size")
-    if element is not None and size and not _MIN_OUTPUT_BYTES <= size <= _MAX_OUTPUT_BYTES:
-        section.wrong(element, f"0 for no limit, or a size from {_MIN_OUTPUT_BYTES} to 1024G")
-        return default
-    return size
-
-
-def read_alerts(sections: list[Section]) -> AlertsConfig:
-    """All `<alerts>` blocks, later ones over earlier ones."""
-    config = AlertsConfig()
-    for section in sections:
-        config = AlertsConfig(
-            log_alert_level=section.number("log_alert_level", config.log_alert_level, 0, MAX_RULE_LEVEL),
-            email_alert_level=section.number(
-                "email_alert_level", config.email_alert_level, 0, _MAX_MAIL_LEVEL
-            ),
-        )
-        section.warn_unused("use_geoip")
+        config = read_options(section, config)
+        for limits in section.sections("limits"):
+            config = replace(config, eps=read_sections(limits.sections("eps"), config.eps))
+            limits.finish()
         section.finish()
     return config
 
 
 def read_ruleset(sections: list[Section]) -> RulesetConfig:
     """All `<ruleset>` blocks together."""
-    together: dict[str, tuple[Any, ...]] = {}
-
-    def add(name: str, values: tuple[Any, ...]) -> None:
-        together[name] = together.get(name, ()) + values
-
+    config = RulesetConfig()
     for section in sections:
-        add("decoder_dirs", _folders(section, "decoder_dir"))
-        add("rule_dirs", _folders(section, "rule_dir"))
-        for name in ("decoder_include", "rule_include", "decoder_exclude", "rule_exclude"):
-            add(name, section.texts(name))
-        section.warn_deprecated("include", "<rule_include>")
-        add("rule_include", section.texts("include"))
-        add("lists", section.texts("list"))
+        config = replace(
+            read_options(section, config),
+            decoder_dirs=config.decoder_dirs + _folders(section, "decoder_dir"),
+            rule_dirs=config.rule_dirs + _folders(section, "rule_dir"),
+        )
         section.finish()
-    return RulesetConfig(**together)
+    return config
 
 
 def _folders(section: Section, name: str) -> tuple[FolderConfig, ...]:
@@ -158,11 +75,15 @@ def read_rule_test(sections: list[Section]) -> RuleTestConfig:
     """All `<rule_test>` blocks, later ones over earlier ones. `threads` has no effect, because one loop serves all."""
     config = RuleTestConfig()
     for section in sections:
-        config = RuleTestConfig(
-            enabled=section.flag("enabled", config.enabled),
-            max_sessions=_cut(section, "max_sessions", config.max_sessions, _MAX_SESSIONS),
-            session_timeout_s=_session_timeout(section, config.session_timeout_s),
-        )
+        config = read_options(section, config)
+        if config.max_sessions > _MAX_SESSIONS and (element := section.last("max_sessions")):
+            found = f"<max_sessions> is {config.max_sessions}, but the maximum is {_MAX_SESSIONS}"
+            section.faults.warn(element.line, found, f"{_MAX_SESSIONS} is used")
+            config = replace(config, max_sessions=_MAX_SESSIONS)
+        if config.session_timeout_s > _MAX_SESSION_S and (element := section.last("session_timeout")):
+            found = f"<session_timeout> is {config.session_timeout_s} s, but the maximum is one year"
+            section.faults.warn(element.line, found, f"{_MAX_SESSION_S} s are used")
+            config = replace(config, session_timeout_s=_MAX_SESSION_S)
         threads = section.text("threads", None)
         if threads not in (None, "auto") and not 1 <= (whole(threads or "") or 0) <= _MAX_BEFORE_REFUSAL:
             element = section.last("threads")
@@ -170,26 +91,6 @@ def read_rule_test(sections: list[Section]) -> RuleTestConfig:
             section.wrong(element, f"a whole number from 1 to {_MAX_BEFORE_REFUSAL}, or auto")
         section.finish()
     return config
-
-
-def _cut(section: Section, name: str, default: int, maximum: int) -> int:
-    """A number above `maximum` counts as `maximum`, with a warning, as in stock managers."""
-    number = section.number(name, default, 1, _MAX_BEFORE_REFUSAL)
-    element = section.last(name)
-    if number > maximum and element is not None:
-        section.faults.warn(
-            element.line, f"<{name}> is {number}, but the maximum is {maximum}", f"{maximum} is used"
-        )
-    return min(number, maximum)
-
-
-def _session_timeout(section: Section, default: int) -> int:
-    seconds = section.interval("session_timeout", default, 1)
-    element = section.last("session_timeout")
-    if seconds > _MAX_SESSION_S and element is not None:
-        found = f"<session_timeout> is {seconds} s, but the maximum is one year"
-        section.faults.warn(element.line, found, f"{_MAX_SESSION_S} s are used")
-    return min(seconds, _MAX_SESSION_S)
 
 
 def read_labels(sections: list[Section]) -> tuple[LabelConfig, ...]:
@@ -217,31 +118,19 @@ def read_labels(sections: list[Section]) -> tuple[LabelConfig, ...]:
 
 def read_remote(section: Section) -> RemoteConfig:
     """One `<remote>` block."""
-    default = RemoteConfig()
     options = [replace(option, name=option.name.lower()) for option in section.element.children]
     section.element = replace(section.element, children=options)  # stock managers ignore the case only here
-    with section.falling_back("ipv6"):
-        ipv6 = section.flag("ipv6", default.ipv6)
-    with section.falling_back("connection_overtake_time"):
-        overtake_s = section.number("connection_overtake_time", default.connection_overtake_time_s, 0, 3600)
-    connection = section.choice("connection", default.connection, ("secure", "syslog"))
-    agents = section.sections("agents")
-    config = RemoteConfig(
-        connection=cast(Any, connection),
-        port=section.number("port", 514 if connection == "syslog" else default.port, 1, 65535),
-        protocols=_protocols(section, connection),
-        local_ip=section.text("local_ip", default.local_ip, checks.address_check),
-        has_default_protocols=connection == "syslog" and section.last("protocol") is None,
-        ipv6=ipv6,
-        queue_size=section.number("queue_size", default.queue_size, 1, 2**31 - 1),
-        connection_overtake_time_s=overtake_s,
-        allow_higher_versions=_higher_versions(agents, default.allow_higher_versions),
-        proxy_protocol=section.flag("proxy_protocol", default.proxy_protocol),
+    config = _with_agents(section, read_options(section, RemoteConfig()))
+    is_syslog = config.connection == "syslog"
+    config = replace(
+        config,
+        port=514 if is_syslog and section.last("port") is None else config.port,
+        protocols=_protocols(section, config.connection),
+        has_default_protocols=is_syslog and section.last("protocol") is None,
         proxy_trusted=_networks(section, "proxy_trusted"),
         allowed_ips=_networks(section, "allowed-ips"),
         denied_ips=_networks(section, "denied-ips"),
     )
-    section.warn_unused("rids_closing_time")
     section.finish()
     line, faults = section.element.line, section.faults
     if config.proxy_protocol and not config.proxy_trusted:
@@ -252,7 +141,7 @@ def read_remote(section: Section) -> RemoteConfig:
     if config.proxy_trusted and not config.proxy_protocol:
         found = "<proxy_trusted> has no effect without <proxy_protocol>"
         faults.warn(line, found, "add <proxy_protocol>yes</proxy_protocol>")
-    if config.connection == "syslog":
+    if is_syslog:
         if not config.allowed_ips:
             found = "the syslog port stays closed, because <remote> has no <allowed-ips>"
             faults.warn(line, found, "add <allowed-ips> with the address or network of the senders")
@@ -279,20 +168,18 @@ def _networks(section: Section, name: str) -> tuple[str, ...]:
     for element in section.each(name):
         if element.text == "any" and name != "proxy_trusted":
             values += ["0.0.0.0/0", "::/0"]
-        elif (expected := checks.network_check(element.text)) is not None:
-            section.wrong(element, expected)
+        elif not checks.is_network(element.text):
+            section.wrong(element, NETWORK.values)
         else:
             values.append(element.text)
     return tuple(values)
 
 
-def _higher_versions(sections: list[Section], default: bool) -> bool:
-    allowed = default
-    for section in sections:
-        with section.falling_back("allow_higher_versions"):
-            allowed = section.flag("allow_higher_versions", allowed)
-        section.finish_leniently()
-    return allowed
+def _with_agents(section: Section, config: Model) -> Model:
+    for agents in section.sections("agents"):
+        config = read_options(agents, config, "agents")
+        agents.finish_leniently()
+    return config
 
 
 def read_auth(sections: list[Section], faults: Diagnostics) -> AuthConfig:
@@ -307,29 +194,13 @@ def read_auth(sections: list[Section], faults: Diagnostics) -> AuthConfig:
 
 def read_auth_over(section: Section, default: AuthConfig) -> AuthConfig:
     """The options of the block; `default` has the values of the others."""
-    config = AuthConfig(
-        disabled=section.flag("disabled", default.disabled),
-        remote_enrollment=section.flag("remote_enrollment", default.remote_enrollment),
-        port=section.number("port", default.port, 1, 65535),
-        local_ip=section.text("local_ip", default.local_ip, checks.address_check),
-        ipv6=section.flag("ipv6", default.ipv6),
-        use_source_ip=section.flag("use_source_ip", default.use_source_ip),
-        purge=section.flag("purge", default.purge),
-        use_password=section.flag("use_password", default.use_password),
-        ciphers=section.text("ciphers", default.ciphers),
-        ssl_agent_ca=section.text("ssl_agent_ca", default.ssl_agent_ca),
-        ssl_verify_host=section.flag("ssl_verify_host", default.ssl_verify_host),
-        ssl_manager_cert=section.text("ssl_manager_cert", default.ssl_manager_cert),
-        ssl_manager_key=section.text("ssl_manager_key", default.ssl_manager_key),
-        ssl_auto_negotiate=section.flag("ssl_auto_negotiate", default.ssl_auto_negotiate),
-        force=_force(section, default.force),
-        allow_higher_versions=_higher_versions(section.sections("agents"), default.allow_higher_versions),
+    config = replace(
+        _with_agents(section, read_options(section, default)), force=_force(section, default.force)
     )
     if section.has("key_request"):
         line = section.element.named("key_request")[0].line
         expected = "Garrison looks up unknown agents in the cluster"
         section.faults.warn(line, "<key_request> has no effect", expected)
-    section.warn_unused("limit_maxagents")
     section.finish()
     return config
 
@@ -339,15 +210,8 @@ def _force(section: Section, default: ForceConfig) -> ForceConfig:
     old = _old_force(section, default, is_overruled=force is not None)
     if force is None:
         return old
-    config = ForceConfig(
-        enabled=force.flag("enabled", default.enabled),
-        disconnected_time_enabled=_disconnected_enabled(force, default.disconnected_time_enabled),
-        disconnected_time_s=force.interval("disconnected_time", default.disconnected_time_s),
-        after_registration_time_s=force.interval(
-            "after_registration_time", default.after_registration_time_s
-        ),
-        key_mismatch=force.flag("key_mismatch", default.key_mismatch),
-    )
+    is_enabled = _disconnected_enabled(force, default.disconnected_time_enabled)
+    config = replace(read_options(force, default), disconnected_time_enabled=is_enabled)
     force.finish()
     return config
 

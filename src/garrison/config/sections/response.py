@@ -13,9 +13,23 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from garrison.config.model import AgentRespondingConfig, RespondingConfig, ResponseConfig
+from garrison.config.options import (
+    FLAG,
+    IGNORED,
+    OWN_TEXT,
+    Option,
+    Options,
+    ValueType,
+    checked,
+    matching,
+    number,
+    option,
+    read_options,
+    without_effect,
+)
 from garrison.config.sections import checks
 from garrison.config.sections.reading import Section, whole
 from garrison.config.xml import XmlElement
@@ -36,9 +50,6 @@ MAX_WHITE_LIST = 256
 MAX_ARGUMENTS = 1_024
 """Characters of a command's arguments."""
 
-_OF_UPGRADES = ("ca_store", "ca_verification")
-_OF_ORDERS = ("command", "location", "agent_id", "level", "rules_id", "rules_group", "timeout")
-_NAME = re.compile(r"[A-Za-z0-9_.][A-Za-z0-9_.-]{0,63}")
 _RULE_IDS = re.compile(r"\s*[0-9]{1,6}(?:[\s,]+[0-9]{1,6})*[\s,]*")
 _ON_MANAGER = re.compile("server|analysisd|AS", re.IGNORECASE)
 _WORDS = (("local", "sender"), ("defined-agent", "agent"), ("all", "all"), ("any", "all"))
@@ -46,24 +57,73 @@ _PLACES = "local, server, defined-agent or all"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Command:
+class CommandConfig(Options):
     """One `<command>`."""
 
-    name: str
-    executable: str
-    extra_args: tuple[str, ...]
-    allows_timeout: bool
+    name: str = option(
+        "",
+        matching(r"[A-Za-z0-9_.][A-Za-z0-9_.-]{0,63}", "1 to 64 letters, digits, '.', '_' or '-'"),
+        "The name that an `<active-response>` uses.",
+        shown="required",
+    )
+    executable: str = option(
+        "",
+        checked(checks.stays_in_folder, "a file in active-response/bin, without '..'"),
+        "The program that runs.",
+        shown="required",
+    )
+    extra_args: str = option(
+        "",
+        checked(lambda text: len(text) <= MAX_ARGUMENTS, f"at most {MAX_ARGUMENTS} characters"),
+        "Arguments for the program, with blanks between them.",
+    )
+    allows_timeout: bool = option(
+        False, FLAG, "The program can undo its action after a timeout.", name="timeout_allowed"
+    )
+
+    OTHER_OPTIONS = without_effect(IGNORED, "expect")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ResponseOptions(Options):
+    """One `<active-response>` of a node, before its command is looked up."""
+
+    disabled: bool = option(False, FLAG, "Switches this response off.")
+    level: int = option(0, number(0, 20), "Rules from this level on start the response; 0: no condition.")
+    rules_group: str | None = option(
+        None,
+        ValueType("OS_Regex", lambda section, name, before: section.text(name, before, checks.regex_check)),
+        "Rules whose groups match start the response.",
+    )
+    timeout_s: int = option(
+        0, number(0, MAX_TIMEOUT_S), "Seconds after which the action is undone; 0: never."
+    )
+
+    OTHER_OPTIONS = (
+        Option("command", OWN_TEXT, "The name of a `<command>`.", "required"),
+        Option(
+            "location",
+            ValueType(_PLACES),
+            "Where it runs: on the sender, the manager, the agent `agent_id`, or all agents.",
+            "required",
+        ),
+        Option("agent_id", ValueType("an id such as 001"), "The agent for the location `defined-agent`."),
+        Option("rules_id", ValueType("rule ids with commas"), "These rules start the response."),
+        Option(
+            "repeated_offenders",
+            ValueType(f"up to {MAX_OFFENSES} numbers with commas"),
+            "Timeouts in minutes for repeated offenders, for responses that run on the manager.",
+        ),
+        *without_effect(IGNORED, "ca_store ca_verification"),
+    )
 
 
 def read_agent_responding(sections: Sequence[Section]) -> AgentRespondingConfig:
     """All blocks of an agent, later ones over earlier ones; options for managers are ignored."""
     config = AgentRespondingConfig()
     for section in sections:
-        config = AgentRespondingConfig(
-            disabled=section.flag("disabled", config.disabled),
-            repeated_offenders_min=_repeated(section) or config.repeated_offenders_min,
-        )
-        section.ignore(*_OF_UPGRADES, *_OF_ORDERS)
+        repeated = _repeated(section) or config.repeated_offenders_min
+        config = replace(read_options(section, config), repeated_offenders_min=repeated)
         section.finish()
     return config
 
@@ -72,7 +132,7 @@ def read_responding(
     commands: Sequence[Section], responses: Sequence[Section], globals_: Sequence[Section]
 ) -> RespondingConfig:
     """All blocks together. The white list is an option of `<global>`."""
-    known: dict[str, _Command] = {}
+    known: dict[str, CommandConfig] = {}
     for section in commands:
         command = _command(section)
         if command is not None and known.get(command.name, command) != command:
@@ -107,33 +167,18 @@ def _white_list(section: Section) -> tuple[str, ...]:
     return section.texts("white_list")
 
 
-def _command(section: Section) -> _Command | None:
-    name = section.text("name", "", _name_check)
-    executable = section.text("executable", "", checks.executable_check)
-    command = _Command(
-        name=name,
-        executable=executable,
-        extra_args=tuple(section.text("extra_args", "", _arguments_check).split()),
-        allows_timeout=section.flag("timeout_allowed", False),
-    )
+def _command(section: Section) -> CommandConfig | None:
+    command = read_options(section, CommandConfig())
+    name, executable = command.name, command.executable
     if executable and not checks.is_executable(executable) and (element := section.last("executable")):
         expected = "a path below active-response/bin of letters, digits, '.', '_' and '-'"
         section.not_honored(element, f"no response runs it; expected {expected}")
-    section.ignore("expect")
-    for option in ("name", "executable"):
-        if section.last(option) is None:
-            found = f"<command> has no <{option}>"
+    for required in ("name", "executable"):
+        if section.last(required) is None:
+            found = f"<command> has no <{required}>"
             section.faults.add(section.element.line, found, "add <name> and <executable>")
     section.finish()
     return command if name and executable else None
-
-
-def _name_check(text: str) -> str | None:
-    return None if _NAME.fullmatch(text) else "1 to 64 letters, digits, '.', '_' or '-'"
-
-
-def _arguments_check(text: str) -> str | None:
-    return None if len(text) <= MAX_ARGUMENTS else f"at most {MAX_ARGUMENTS} characters"
 
 
 def _repeated(section: Section) -> tuple[int, ...]:
@@ -152,18 +197,15 @@ def _repeated(section: Section) -> tuple[int, ...]:
     return tuple(right)
 
 
-def _response(section: Section, commands: dict[str, _Command]) -> ResponseConfig | None:
+def _response(section: Section, commands: dict[str, CommandConfig]) -> ResponseConfig | None:
     """One active response; None for a disabled or faulty block, and for one with only `repeated_offenders`."""
-    section.ignore(*_OF_UPGRADES)
-    is_off = section.flag("disabled", False)
+    options = read_options(section, ResponseOptions())
+    is_off, level, group, timeout_s = options.disabled, options.level, options.rules_group, options.timeout_s
     name, place = section.last("command"), section.last("location")
     if (defined := section.last("agent_id")) is not None and whole(defined.text) == 0:
         defined, is_off = None, is_off or _is_for_manager_as_agent(section, place)
     agent_id = _agent_id(section) if defined is not None else None
     rule_ids = _rule_ids(section)
-    level = section.number("level", 0, 0, 20)
-    group = section.text("rules_group", None, checks.regex_check)
-    timeout_s = section.number("timeout", 0, 0, MAX_TIMEOUT_S)
     if is_off or (name is None and place is None):
         return None
     line, faults = section.element.line, section.faults
@@ -191,7 +233,7 @@ def _response(section: Section, commands: dict[str, _Command]) -> ResponseConfig
     return ResponseConfig(
         name=f"{command.name}{timeout_s}",
         executable=command.executable,
-        extra_args=command.extra_args,
+        extra_args=tuple(command.extra_args.split()),
         timeout_s=timeout_s,
         on_manager="manager" in places,
         on_sender="sender" in places,

@@ -2,13 +2,31 @@
 
 A module runs only when its section exists. Later sections override options and add to lists, so `agent.conf` wins over
 `ossec.conf`. Unknown options are warnings, because the same `agent.conf` also reaches stock agents and Windows.
-Defaults are those of stock agents (docs/protocol/host-states.md 1, 2.3). "(ours)" marks options that stock agents refuse.
+Defaults are those of stock agents (docs/protocol/host-states.md 1, 2.3).
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from garrison.config.options import (
+    FLAG,
+    IGNORED,
+    OWN_FLAG,
+    TIME,
+    WORDS,
+    Option,
+    Options,
+    ValueType,
+    by_section,
+    declared_fields,
+    number,
+    option,
+    read_options,
+    show_duration,
+    without_effect,
+    zero_keeps,
+)
 from garrison.config.sections.reading import Section, whole
 from garrison.config.xml import XmlElement
 
@@ -20,42 +38,89 @@ FILE_CHECKS = ("size", "perm", "owner", "group", "mtime", "inode", *HASH_CHECKS)
 _CHECK_ATTRIBUTES = {"check_all": FILE_CHECKS, "check_sum": HASH_CHECKS} | {
     f"check_{each}": (each,) for each in FILE_CHECKS
 }
-_OTHER_ATTRIBUTES = (
-    "realtime whodata report_changes follow_symbolic_link recursion_level restrict tags".split()
-)
 
 MAX_EPS = 1_000_000
 MAX_RECURSION_LEVEL = 320
 """Limits of stock agents. Other values would accept or refuse other files than they do."""
 
+_FILE_SYSTEMS = ("nfs", "dev", "proc", "sys")
+_EPS = number(0, MAX_EPS)
+_PATHS = ValueType("path, repeatable")
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class SyscollectorConfig:
+class SyscollectorConfig(Options):
     """`<wodle name="syscollector">`."""
 
-    disabled: bool = False
-    interval_s: int = 3600
-    scan_on_start: bool = True
+    disabled: bool = option(False, FLAG, "Switches the inventory off.")
+    interval_s: int = option(
+        3600, zero_keeps(TIME), "The time between two scans; changed packages are reported at once."
+    )
+    scan_on_start: bool = option(True, FLAG, "Scans when the agent starts.")
     parts: frozenset[str] = frozenset(INVENTORY_PARTS)
-    all_ports: bool = False
-    max_eps: int = 10
-    root: str = "/"
-    """(ours) The folder with the host's files, for an agent in a container. Only `ossec.conf` can set it."""
+    all_ports: bool = option(
+        False, OWN_FLAG, "Reports all sockets, not only those that listen.", name="ports@all"
+    )
+    max_eps: int = option(
+        10, _EPS, "The most rows that are sent in a second.", name="synchronization/max_eps"
+    )
+    root: str = option(
+        "/",
+        ValueType("an absolute path"),
+        "The folder with the host's files, for an agent in a container. Only `ossec.conf` can set it.",
+        is_ours=True,
+    )
+
+    OTHER_OPTIONS = (
+        *(
+            Option(part, OWN_FLAG, f"Scans this part of the inventory: {part.replace('_', ' ')}.", "`yes`")
+            for part in INVENTORY_PARTS
+        ),
+        *without_effect(IGNORED, "hotfixes"),
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class DirectoryConfig:
+class DirectoryConfig(Options):
     """One path of `<directories>`: a folder or a file, possibly with wildcards."""
 
-    path: str
+    path: str = option(
+        "",
+        ValueType("paths with commas, repeatable"),
+        "The folders or files that are watched, possibly with wildcards.",
+        name="directories",
+    )
     checks: frozenset[str] = frozenset(FILE_CHECKS)
-    realtime: bool = False
-    whodata: bool = False
-    report_changes: bool = False
-    follow_symbolic_link: bool = False
-    recursion_level: int = 256
-    restrict: str = ""
-    tags: str = ""
+    realtime: bool = option(False, OWN_FLAG, "Reports changes at once.", name="directories@realtime")
+    whodata: bool = option(
+        False, OWN_FLAG, "Also names the user and the program. It needs auditd.", name="directories@whodata"
+    )
+    report_changes: bool = option(
+        False, OWN_FLAG, "Reports the changed lines of text files.", name="directories@report_changes"
+    )
+    follow_symbolic_link: bool = option(
+        False,
+        OWN_FLAG,
+        "Watches the target of a path that is a link.",
+        name="directories@follow_symbolic_link",
+    )
+    recursion_level: int = option(
+        256,
+        by_section(number(0, MAX_RECURSION_LEVEL)),
+        "The depth of the folders that are read.",
+        name="directories@recursion_level",
+    )
+    restrict: str = option(
+        "", ValueType("OS_Match"), "Only files whose path matches are watched.", name="directories@restrict"
+    )
+    tags: str = option(
+        "", by_section(WORDS), "Tags for the alerts about these files.", name="directories@tags"
+    )
+
+    OTHER_OPTIONS = tuple(
+        Option(f"directories@{name}", OWN_FLAG, f"Reports changes of: {', '.join(checks)}.", "`yes`")
+        for name, checks in _CHECK_ATTRIBUTES.items()
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,38 +132,71 @@ class PathFilterConfig:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class SyscheckConfig:
+class SyscheckConfig(Options):
     """`<syscheck>`. A `file_limit` or a `sync_interval_s` of 0 switches the feature off."""
 
-    disabled: bool = False
-    frequency_s: int = 43200
-    scan_on_start: bool = True
+    disabled: bool = option(False, FLAG, "Switches the monitoring of files off.")
+    frequency_s: int = option(43200, zero_keeps(TIME), "The time between two scans.")
+    scan_on_start: bool = option(True, FLAG, "Scans when the agent starts.")
     directories: tuple[DirectoryConfig, ...] = ()
-    ignore: PathFilterConfig = PathFilterConfig()
-    nodiff: PathFilterConfig = PathFilterConfig()
-    skipped: frozenset[str] = frozenset({"nfs", "dev", "proc", "sys"})
-    file_limit: int = 100_000
-    max_eps: int = 50
-    sync_interval_s: int = 300
-    sync_max_eps: int = 10
+    ignore: PathFilterConfig = option(PathFilterConfig(), _PATHS, "Paths that are not watched.", shown="none")
+    nodiff: PathFilterConfig = option(
+        PathFilterConfig(), _PATHS, "Paths whose changed lines are never reported.", shown="none"
+    )
+    skipped: frozenset[str] = frozenset(_FILE_SYSTEMS)
+    file_limit: int = option(
+        100_000,
+        by_section(number(0, 2**31 - 1)),
+        "The most files that are watched; 0: no limit.",
+        name="file_limit/entries",
+    )
+    max_eps: int = option(50, _EPS, "The most changes that are sent in a second.")
+    sync_interval_s: int = option(
+        300,
+        by_section(TIME),
+        "The time between two comparisons with the manager's copy.",
+        name="synchronization/interval",
+    )
+    sync_max_eps: int = option(
+        10, _EPS, "The most rows that are sent in a second.", name="synchronization/max_eps"
+    )
+
+    OTHER_OPTIONS = (
+        Option("file_limit/enabled", OWN_FLAG, "Limits the number of files.", "`yes`"),
+        Option("synchronization/enabled", OWN_FLAG, "Keeps the manager's copy equal.", "`yes`"),
+        *(
+            Option(
+                f"{name}@type", ValueType("`sregex`"), "The text is a pattern, not the beginning of a path."
+            )
+            for name in ("ignore", "nodiff")
+        ),
+        *(
+            Option(f"skip_{kind}", OWN_FLAG, f"Skips file systems of the kind {kind}.", "`yes`")
+            for kind in _FILE_SYSTEMS
+        ),
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ScaPolicyConfig:
+class ScaPolicyConfig(Options):
     """One `<policy>`. A relative path starts in the home folder. `is_pushed` is True for an entry of `agent.conf`."""
 
-    path: str
-    enabled: bool = True
+    path: str = option("", _PATHS, "A file with checks.", name="policies/policy")
+    enabled: bool = option(
+        True, OWN_FLAG, "With `no`, this policy does not run.", name="policies/policy@enabled"
+    )
     is_pushed: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ScaConfig:
+class ScaConfig(Options):
     """`<sca>`."""
 
-    disabled: bool = False
-    interval_s: int = 86400
-    scan_on_start: bool = True
+    disabled: bool = option(False, OWN_FLAG, "Switches the assessment on.", name="enabled", shown="`yes`")
+    interval_s: int = option(
+        86400, ValueType("time, or months such as 1M", show=show_duration), "The time between two scans."
+    )
+    scan_on_start: bool = option(True, FLAG, "Scans when the agent starts.")
     policies: tuple[ScaPolicyConfig, ...] = ()
 
 
@@ -133,18 +231,14 @@ def with_scan_section(config: ScansConfig, section: Section, *, is_pushed: bool)
 
 def _syscollector(section: Section, before: SyscollectorConfig, is_pushed: bool) -> SyscollectorConfig:
     section.allow("ports", "all")
-    section.ignore("hotfixes")  # Windows only
-    ports, max_eps = section.last("ports"), before.max_eps
+    config, ports = read_options(section, before), section.last("ports")
     for inner in section.sections("synchronization"):
-        max_eps = inner.number("max_eps", max_eps, 0, MAX_EPS)
+        config = read_options(inner, config, "synchronization")
         inner.finish_leniently()
-    return SyscollectorConfig(
-        disabled=section.flag("disabled", before.disabled),
-        interval_s=section.interval("interval", 0) or before.interval_s,
-        scan_on_start=section.flag("scan_on_start", before.scan_on_start),
+    return replace(
+        config,
         parts=frozenset(part for part in INVENTORY_PARTS if section.flag(part, part in before.parts)),
         all_ports=before.all_ports if ports is None else _is_yes(section, ports, "all", before.all_ports),
-        max_eps=max_eps,
         root=before.root if is_pushed else section.text("root", before.root, _absolute_check),
     )
 
@@ -161,10 +255,14 @@ def _is_yes(section: Section, element: XmlElement, name: str, default: bool = Fa
 
 
 def _syscheck(section: Section, before: SyscheckConfig) -> SyscheckConfig:
-    section.allow("directories", *_CHECK_ATTRIBUTES, *_OTHER_ATTRIBUTES)
+    section.allow(
+        "directories",
+        *_CHECK_ATTRIBUTES,
+        *(declared.name.partition("@")[2] for _, declared in declared_fields(DirectoryConfig)),
+    )
     added = [each for element in section.each("directories") for each in _directories(section, element)]
     default = SyscheckConfig()
-    limit, interval_s, sync_max_eps = before.file_limit, before.sync_interval_s, before.sync_max_eps
+    config, limit, interval_s = read_options(section, before), before.file_limit, before.sync_interval_s
     for inner in section.sections("file_limit"):
         entries = inner.number("entries", limit or default.file_limit, 0, 2**31 - 1)
         limit = entries if inner.flag("enabled", limit > 0) else 0
@@ -172,12 +270,10 @@ def _syscheck(section: Section, before: SyscheckConfig) -> SyscheckConfig:
     for inner in section.sections("synchronization"):
         seconds = inner.interval("interval", 0) or interval_s or default.sync_interval_s
         interval_s = seconds if inner.flag("enabled", interval_s > 0) else 0
-        sync_max_eps = inner.number("max_eps", sync_max_eps, 0, MAX_EPS)
+        config = read_options(inner, config, "synchronization")
         inner.finish_leniently()
-    return SyscheckConfig(
-        disabled=section.flag("disabled", before.disabled),
-        frequency_s=section.interval("frequency", 0) or before.frequency_s,
-        scan_on_start=section.flag("scan_on_start", before.scan_on_start),
+    return replace(
+        config,
         directories=tuple({each.path: each for each in (*before.directories, *added)}.values()),
         ignore=_path_filter(section, "ignore", before.ignore),
         nodiff=_path_filter(section, "nodiff", before.nodiff),
@@ -185,9 +281,7 @@ def _syscheck(section: Section, before: SyscheckConfig) -> SyscheckConfig:
             kind for kind in default.skipped if section.flag(f"skip_{kind}", kind in before.skipped)
         ),
         file_limit=limit,
-        max_eps=section.number("max_eps", before.max_eps, 0, MAX_EPS),
         sync_interval_s=interval_s,
-        sync_max_eps=sync_max_eps,
     )
 
 
@@ -240,9 +334,9 @@ def _sca(section: Section, before: ScaConfig, is_pushed: bool) -> ScaConfig:
         inner.finish_leniently()
     interval = section.text("interval", "")
     months = whole(interval[:-1]) if interval.endswith("M") else None
-    return ScaConfig(
+    return replace(
+        read_options(section, before),
         disabled=not section.flag("enabled", not before.disabled),
         interval_s=months * 30 * 86400 if months else section.interval("interval", 0) or before.interval_s,
-        scan_on_start=section.flag("scan_on_start", before.scan_on_start),
         policies=tuple(policies),
     )

@@ -1,0 +1,1 @@
+"""Makes the reference pages from the code: configuration, commands, API and metrics."""
