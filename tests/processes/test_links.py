@@ -9,12 +9,12 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from garrison.core.errors import PeerError
+from garrison.core.frames import encode_frame
 from garrison.core.tasks import start
 from garrison.pipeline import event_batch
 from garrison.processes import messages as m
 from garrison.processes.control_link import ControlLink, ProcessUnavailable
 from garrison.processes.event_link import EventReceiver, EventSender
-from garrison.processes.frames import encode_frame
 from tests.support.wait import until
 
 

@@ -5,18 +5,15 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-import os
-import signal
-from asyncio.subprocess import PIPE
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
 from garrison.config.model import HistoryConfig
 from garrison.core.clock import Clock
-from garrison.core.errors import StoreError
+from garrison.core.errors import PeerError, StoreError
 from garrison.core.log import printable
-from garrison.core.process import die_with_parent, exit_text, python_command
+from garrison.core.process import exit_text, spawn
 from garrison.core.tasks import Stop, pause
 from garrison.history.folder_store import all_folders
 from garrison.history.log_files_store import HISTORY, delete_old_log_files
@@ -32,29 +29,29 @@ SURVEY_S = 300.0
 """Time between rounds while the log files hardly grow."""
 MAX_CHILD_S = 3600.0
 """Time after which a child that seals or uploads is killed."""
-NICE = 15
+NICENESS = 15
+"""Nobody waits for these children, so they also give way to searches and jobs."""
 
 
-async def run_child(module: str, *arguments: object, given: bytes = b"") -> list[str]:
-    """Run a module of this package at a low priority, and return its faults. `given` is its standard input."""
-    process = await asyncio.create_subprocess_exec(
-        *python_command(f"garrison.history.{module}", *map(str, arguments)),
-        stdin=PIPE,
-        stdout=PIPE,
-        preexec_fn=die_with_parent(signal.SIGKILL),
-    )
+async def run_child(module: str, *arguments: object, request: bytes = b"") -> list[str]:
+    """Run a module of this package at a low priority, and return its faults, which it sends as one message each."""
+    child = await spawn(f"garrison.history.{module}", *arguments, niceness=NICENESS)
+    faults = []
     try:
-        with suppress(OSError):  # it has ended, or the node's own priority is lower
-            os.setpriority(os.PRIO_PROCESS, process.pid, NICE)
-        output, _ = await asyncio.wait_for(process.communicate(given), MAX_CHILD_S)
+        async with asyncio.timeout(MAX_CHILD_S):
+            if request:
+                child.channel.send(request)
+            with suppress(EOFError):
+                while True:
+                    faults.append(printable((await child.channel.receive()).decode(), 250))
+            code = await child.wait()
     except TimeoutError:
         return ["the process took too long and was stopped"]
+    except PeerError as error:
+        return [*faults, f"the process failed: {error.reason}"]
     finally:
-        if process.returncode is None:
-            process.kill()
-            await process.wait()
-    faults = [printable(line, 250) for line in output.decode("utf-8", "replace").splitlines()]
-    return [*faults, f"the process failed: {exit_text(process.returncode)}"] if process.returncode else faults
+        await child.end()
+    return [*faults, f"the process failed: {exit_text(code)}"] if code else faults
 
 
 class HistoryKeeper:

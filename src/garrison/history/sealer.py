@@ -1,6 +1,6 @@
 """The process that seals and merges: `python -m garrison.history.sealer LOGS NOW_MS SEAL_AFTER_S`.
 
-The node starts it at a low priority when work is due. It prints one line for each fault, and ends when the work is done.
+The node starts it at a low priority when work is due. It sends one message for each fault, and ends after the work.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from itertools import chain, zip_longest
 from pathlib import Path
 
 from garrison.core.errors import StoreError
+from garrison.core.process import begin_child
 from garrison.history.seal_store import merge, seal
 from garrison.history.upkeep_store import own_surveys
 
@@ -45,5 +46,6 @@ def seal_due(logs: Path, now_ms: int, seal_after_s: int) -> Iterator[str]:
 
 
 if __name__ == "__main__":
+    parent = begin_child()
     for fault in seal_due(Path(sys.argv[1]), int(sys.argv[2]), int(sys.argv[3])):
-        print(fault)
+        parent.send(fault.encode(errors="replace"))

@@ -14,6 +14,7 @@ from typing import Generic, TypeVar
 from garrison.config.home import Home
 from garrison.core.clock import SystemClock
 from garrison.core.garbage import collect_rarely
+from garrison.core.process import begin_child
 from garrison.core.tasks import Stop
 from garrison.processes.control_link import ControlLink
 from garrison.processes.log_files import open_logs
@@ -27,10 +28,8 @@ FORCED_END_AFTER_S = 30
 
 
 def begin_process() -> None:
-    """Ignores the signals that a terminal or a service manager sends to all processes, because the hub ends its
-    children."""
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.SIG_IGN)
+    """Prepare a child of the hub. It talks on its own two streams, so it closes the general channel."""
+    begin_child().connection.close()
     collect_rarely()
 
 

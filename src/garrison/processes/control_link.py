@@ -14,9 +14,9 @@ from collections.abc import Awaitable, Callable
 from typing import Any, cast
 
 from garrison.core.errors import GarrisonError, PeerError
+from garrison.core.frames import ProcessFrameReader, encode_frame
 from garrison.core.tasks import TaskSet
 from garrison.processes import messages
-from garrison.processes.frames import ProcessFrameReader, encode_frame
 from garrison.processes.messages import AskChild, ChildAnswer, Message, NoAnswer, Request, Value
 
 MAX_WAITING_BYTES = 32 << 20

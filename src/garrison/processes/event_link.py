@@ -15,9 +15,9 @@ from collections.abc import Awaitable, Callable
 from typing import cast
 
 from garrison.core.errors import PeerError
+from garrison.core.frames import ProcessFrameReader, encode_frame
 from garrison.core.tasks import TaskSet
 from garrison.pipeline.event_batch import MAX_EVENT_BYTES, MAX_EVENTS, Event, encode_events
-from garrison.processes.frames import ProcessFrameReader, encode_frame
 
 HIGH_BYTES, LOW_BYTES = 256 << 10, 64 << 10
 """Unsent data at which the stream is full, and has room again."""

@@ -1,6 +1,6 @@
 """The messages between the processes of one node. Pure.
 
-Each frame of a stream (see `frames`) contains one message in msgpack: an array whose first member names the type.
+Each frame of a stream (see `core.frames`) contains one message in msgpack: an array whose first member names the type.
 `AskChild` and its answer have the same number. Decoding is strict: undeclared types and members are refused.
 
     hub ──▶ child    BeginAcceptor or BeginAnalyzer, then orders, questions and answers

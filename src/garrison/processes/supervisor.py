@@ -19,7 +19,7 @@ from typing import Any
 from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import ConfigError, Diagnostic
-from garrison.core.process import die_with_parent, exit_text, python_command
+from garrison.core.process import ChildProcess, exit_text, spawn
 from garrison.core.tasks import Backoff, Stop, first_of, pause, start
 from garrison.processes.control_link import Answering, ControlLink
 from garrison.processes.messages import ChildFailed, EndChild, Message
@@ -77,7 +77,7 @@ class Child:
         self._events = events
         self._ended = ended
         self._last_message_at = 0.0
-        self._process: asyncio.subprocess.Process | None = None
+        self._process: ChildProcess | None = None
         self.link: ControlLink | None = None
         self.starts = 0
         self.failure = ""
@@ -121,7 +121,11 @@ class Child:
             control_there.close()
             raise
         try:
-            self._process = process = await self._spawn(control_there, events_there)
+            self._process = process = await spawn(
+                self.role.module,
+                sockets=(control_there, events_there),
+                outlives_parent=not self.role.dies_with_hub,
+            )
         except BaseException:
             control.close()
             events.close()
@@ -137,20 +141,11 @@ class Child:
         await loop.create_unix_connection(self._events, sock=events)
         self.link = link
         link.send(self._begin())
-        await self._watch(process, link, stop)
+        code = await self._watch(process, link, stop)
         self.link, self._process = None, None
         if not stop.is_set() and not self.failure:
-            self._ended(exit_text(process.returncode or 0))
+            self._ended(exit_text(code))
         await link.end()
-
-    async def _spawn(self, control: socket.socket, events: socket.socket) -> asyncio.subprocess.Process:
-        by_kernel = die_with_parent(signal.SIGKILL) if self.role.dies_with_hub else None
-        return await asyncio.create_subprocess_exec(
-            *python_command(self.role.module, str(control.fileno()), str(events.fileno())),
-            stdin=asyncio.subprocess.DEVNULL,
-            pass_fds=(control.fileno(), events.fileno()),
-            preexec_fn=by_kernel,
-        )
 
     def _receive(self, message: Message) -> None:
         self._last_message_at = self._clock.monotonic()
@@ -159,8 +154,8 @@ class Child:
             return
         self._on_message(message)
 
-    async def _watch(self, process: asyncio.subprocess.Process, link: ControlLink, stop: Stop) -> None:
-        """Returns when the process has ended. Ends it when it is silent, when its stream is cut, or at `stop`."""
+    async def _watch(self, process: ChildProcess, link: ControlLink, stop: Stop) -> int:
+        """Return the return code of the process. Ends it when it is silent, when its stream is cut, or at `stop`."""
         gone = start(process.wait(), name=f"{self.role.name}.gone")
         try:
             while not (gone.done() or stop.is_set() or link.closed.is_set()):
@@ -176,24 +171,14 @@ class Child:
                         process.pid,
                         silent_s,
                     )
-                    process.kill()
+                    process.send_signal(signal.SIGKILL)
                     break
             if stop.is_set():
                 link.send(EndChild())
-            await asyncio.wait({gone}, timeout=END_WITHIN_S)
-            if not gone.done():
-                log.error(
-                    "%s (pid %d) did not end within %d s: it is killed.",
-                    self.role.name,
-                    process.pid,
-                    END_WITHIN_S,
-                )
-                process.kill()
-                await gone
+            return await process.wait(kill_after_s=END_WITHIN_S)
         finally:
-            if not gone.done():
-                process.kill()
-                await asyncio.gather(gone, return_exceptions=True)
+            await process.end()
+            await asyncio.gather(gone, return_exceptions=True)
 
 
 async def run_together(children: list[Child], stop: Stop) -> None:

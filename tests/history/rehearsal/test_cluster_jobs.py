@@ -11,6 +11,7 @@ import pytest
 
 from garrison.coordination.dispatcher import Dispatcher
 from garrison.coordination.lease import Lease
+from garrison.core import process
 from garrison.core.clock import SystemClock
 from garrison.core.entropy import SystemEntropy
 from garrison.core.errors import Refused
@@ -86,7 +87,7 @@ def test_a_large_order_and_report_travel_in_pieces_and_any_node_shows_them(tmp_p
 
 
 def test_open_jobs_are_limited_and_can_be_stopped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(node_jobs, "COMMAND", ("sleep", "300"))
+    monkeypatch.setattr(process, "python_command", lambda *_: ("sleep", "300"))
 
     async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
         jobs = [await start(a) for _ in range(node_jobs.MAX_OPEN)]
@@ -101,7 +102,7 @@ def test_open_jobs_are_limited_and_can_be_stopped(tmp_path: Path, monkeypatch: p
 
 
 def test_a_lost_node_and_a_dead_process_are_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(node_jobs, "COMMAND", ("false",))
+    monkeypatch.setattr(process, "python_command", lambda *_: ("false",))
 
     async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
         job = await start(a)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import signal
 from pathlib import Path
 
 import duckdb
@@ -113,7 +114,7 @@ def test_requests_share_only_the_fork_server(tmp_path: Path) -> None:
         assert first is not None
         assert decode_reply(await searches.answer(data), FoundAlerts).matched == 1
         assert searches._fork_server is first
-        first.process.kill()
+        first.process.send_signal(signal.SIGKILL)
         assert decode_reply(await searches.answer(data), FoundAlerts).matched == 1
         stop.set()
         await running

@@ -1,18 +1,16 @@
-"""One load process: reads commands from its parent as JSON lines, and answers each with one line.
+"""One load process: reads commands from its parent as frames of JSON, and answers each with one frame.
 
     {"order": "set_up", ...}   {"order": "connect", "per_s": 0}   {"order": "flow", "events_per_s": 100, ...}
     {"order": "read"}          {"order": "enroll", ...}           {"order": "end"}
 
-It exits at the end of its standard input. Only our own parent process uses it.
+It exits when its channel closes. Only our own parent process uses it.
 """
 
 from __future__ import annotations
 
-import asyncio
 import gc
 import json
 import os
-import sys
 import traceback
 from pathlib import Path
 from typing import Any
@@ -22,10 +20,8 @@ import uvloop
 from garrison.bench.load import lines
 from garrison.bench.load.enroll_client import Enrollments, EnrollOptions, summary
 from garrison.bench.load.swarm_client import SimulatedAgents, SwarmOptions
+from garrison.core.process import Channel, begin_child
 from garrison.wire.client_keys import KeyEntry, decode_key_file
-
-MAX_ORDER_BYTES = 16 * 1024 * 1024
-"""Size of one command line."""
 
 
 class LoadProcess:
@@ -114,17 +110,19 @@ def places(given: list[list[Any]]) -> tuple[tuple[str, int], ...]:
 
 
 async def serve() -> None:
-    """Carry out commands from standard input until its end."""
-    reader = asyncio.StreamReader(limit=MAX_ORDER_BYTES)
-    loop = asyncio.get_running_loop()
-    await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
+    """Carry out the parent's commands until it closes the channel."""
+    parent = await Channel.open(begin_child().connection)
     worker = LoadProcess()
-    while line := await reader.readline():
+    while True:
         try:
-            answer = await worker.carry_out(json.loads(line))
+            command = await parent.receive()
+        except EOFError:
+            return
+        try:
+            answer = await worker.carry_out(json.loads(command))
         except Exception:  # noqa: BLE001  the parent reports it and ends this process
             answer = {"error": traceback.format_exc()}
-        print(json.dumps(answer, separators=(",", ":")), flush=True)
+        parent.send(json.dumps(answer).encode())
 
 
 if __name__ == "__main__":

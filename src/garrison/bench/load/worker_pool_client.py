@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
-import sys
 from collections.abc import Iterable, Mapping
 from typing import Any
 
 from garrison.bench.load.tally import LoadTally, total
 from garrison.core.errors import GarrisonError
-from garrison.core.process import python_command
+from garrison.core.process import ChildProcess, spawn
 
 MAX_ANSWER_BYTES = 16 * 1024 * 1024
 END_TIMEOUT_S = 10.0
@@ -24,7 +22,7 @@ class WorkerFailed(GarrisonError):
 class Worker:
     """One load process. It carries out one command at a time."""
 
-    def __init__(self, process: asyncio.subprocess.Process) -> None:
+    def __init__(self, process: ChildProcess) -> None:
         self._process = process
         self._lock = asyncio.Lock()
 
@@ -35,35 +33,22 @@ class Worker:
 
     async def order(self, name: str, within_s: float, **words: Any) -> dict[str, Any]:
         """Send a command and return its answer; raises `WorkerFailed` after a timeout or an error."""
-        line = json.dumps({"order": name, **words}, separators=(",", ":")).encode() + b"\n"
-        stdin, stdout = self._process.stdin, self._process.stdout
-        assert stdin is not None and stdout is not None
         try:
             async with self._lock, asyncio.timeout(within_s):
-                stdin.write(line)
-                await stdin.drain()
-                answer = await stdout.readline()
+                self._process.channel.send(json.dumps({"order": name, **words}).encode())
+                answer = await self._process.receive()
         except TimeoutError:
             raise WorkerFailed(f"load process {self.pid} did not {name} within {within_s:g} s") from None
-        except ConnectionError as error:
+        except ChildProcessError as error:
             raise WorkerFailed(f"load process {self.pid} has ended: {error}") from error
-        if not answer:
-            raise WorkerFailed(f"load process {self.pid} has ended")
         found: dict[str, Any] = json.loads(answer)
         if "error" in found:
             raise WorkerFailed(f"load process {self.pid}: {found['error']}")
         return found
 
     async def end(self) -> None:
-        """Close the process's input, which ends it; kill it after a timeout."""
-        assert self._process.stdin is not None
-        self._process.stdin.close()
-        try:
-            async with asyncio.timeout(END_TIMEOUT_S):
-                await self._process.wait()
-        except TimeoutError:
-            self._process.kill()
-            await self._process.wait()
+        """Close the channel, which ends the process; kill it after a timeout."""
+        await self._process.end(END_TIMEOUT_S)
 
 
 class WorkerPool:
@@ -75,14 +60,7 @@ class WorkerPool:
     async def start(self, count: int) -> None:
         """Start processes until there are `count`."""
         for _ in range(count - len(self.workers)):
-            process = await asyncio.create_subprocess_exec(
-                *python_command("garrison.bench.load.process"),
-                stdin=asyncio.subprocess.PIPE,
-                stdout=asyncio.subprocess.PIPE,
-                limit=MAX_ANSWER_BYTES,
-                env={**os.environ, "PYTHONPATH": os.pathsep.join(path for path in sys.path if path)},
-                start_new_session=True,
-            )
+            process = await spawn("garrison.bench.load.process", max_reply_bytes=MAX_ANSWER_BYTES)
             self.workers.append(Worker(process))
 
     async def each(

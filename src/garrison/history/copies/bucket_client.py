@@ -3,7 +3,7 @@
     s3://BUCKET/PREFIX/NODE/KIND/DAY/NAME.parquet
 
 An object is deleted only when other objects hold its records, so a node with an empty disk cannot empty the bucket.
-As a program, it takes LOGS and NODE as arguments and `<s3>` on standard input, where other users cannot see the keys.
+As a program, it takes LOGS and NODE as arguments and `<s3>` as a message, where other users cannot see the keys.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from obstore.store import S3Store
 
 from garrison.config.model import HistoryBucketConfig
 from garrison.core.errors import StoreError
+from garrison.core.process import begin_child
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.segments import KINDS, Kind, Segment, current, decode_segment, lost, replaced
 
@@ -84,9 +85,10 @@ def download(logs: Path, config: HistoryBucketConfig, node: str) -> Iterator[Seg
 
 
 if __name__ == "__main__":
+    parent = begin_child()
     try:
         upload(
-            Path(sys.argv[1]), msgspec.json.decode(sys.stdin.read(), type=HistoryBucketConfig), sys.argv[2]
+            Path(sys.argv[1]), msgspec.json.decode(parent.receive(), type=HistoryBucketConfig), sys.argv[2]
         )
     except StoreError as fault:
-        print(fault)
+        parent.send(str(fault).encode(errors="replace"))

@@ -148,7 +148,7 @@ class HistoryCopies:
         if segments == self._uploaded:
             return []
         given = msgspec.json.encode(self._config.bucket)
-        faults = await run_child("copies.bucket_client", self._logs, self._link.node_name, given=given)
+        faults = await run_child("copies.bucket_client", self._logs, self._link.node_name, request=given)
         self._uploaded = None if faults else segments
         return faults[:1]
 

@@ -1,17 +1,15 @@
 """The process of one job. It reads the node's history at low priority, and changes nothing.
 
-    standard input     one `ProcessOrder`
-    standard output    lines of `JobProgress`; the last one is followed by the `report_bytes` of the report
+    in     one `ProcessOrder`
+    out    `JobProgress` from time to time; the report follows the last one
 
 After SIGTERM it reports on the events that it has read.
 """
 
 from __future__ import annotations
 
-import os
 import resource
 import signal
-import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -25,6 +23,7 @@ from garrison.analysis.event import Arrival
 from garrison.analysis.source import with_files
 from garrison.core.errors import GarrisonError, RuleError
 from garrison.core.garbage import collect_rarely, no_collection
+from garrison.core.process import begin_child, lower_priority_after
 from garrison.core.rpc import decode, encode
 from garrison.history.reader import HistoryReader
 from garrison.history.rehearsal.activity import STATEMENT, ActivityCounts
@@ -38,8 +37,6 @@ from garrison.history.rehearsal.status import bounded_notes, failed
 from garrison.history.segments import Kind
 from garrison.history.text import from_engine_text
 
-NICENESS = 10
-"""A job gets a tenth of a core that the node needs."""
 HEAD_START_S = 1.5
 """CPU time before the priority drops."""
 BATCH = 500
@@ -199,23 +196,19 @@ class HistoryJob:
         )
 
 
-def _write(progress: JobProgress, report: bytes = b"") -> None:
-    sys.stdout.buffer.write(encode(progress) + b"\n" + report)
-    sys.stdout.buffer.flush()
-
-
 def main() -> None:
-    """Run the order on standard input."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl+C in the node's terminal is meant for the node
+    """Run the node's order."""
+    node = begin_child(on_terminate=signal.SIG_DFL)
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     with suppress(OSError):  # without memory, the kernel then ends this process instead of the node
         Path("/proc/self/oom_score_adj").write_text("1000")
-    job = HistoryJob(decode(sys.stdin.buffer.read(), ProcessOrder), _write)
+    job = HistoryJob(decode(node.receive(), ProcessOrder), lambda progress: node.send(encode(progress)))
     signal.signal(signal.SIGTERM, lambda *_: job.stop())
-    signal.signal(signal.SIGPROF, lambda *_: os.nice(NICENESS))
-    signal.setitimer(signal.ITIMER_PROF, HEAD_START_S)
+    lower_priority_after(HEAD_START_S)
     collect_rarely()
-    _write(*job.run())
+    progress, report = job.run()
+    node.send(encode(progress))
+    node.send(report)
 
 
 if __name__ == "__main__":

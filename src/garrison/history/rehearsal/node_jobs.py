@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import signal
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace
@@ -13,12 +12,13 @@ from msgspec.structs import replace
 from garrison.coordination.dispatcher import handler
 from garrison.core.clock import Clock
 from garrison.core.errors import GarrisonError, Refused
-from garrison.core.process import die_with_parent, exit_text, python_command
+from garrison.core.process import ChildProcess, spawn
 from garrison.core.rpc import Acknowledged, decode, decode_request, encode
 from garrison.core.tasks import Stop, TaskSet, pause
 from garrison.history.rehearsal.orders import JobHeader, JobOrder, ProcessOrder
 from garrison.history.rehearsal.rpc import (
     MAX_ORDER_BYTES,
+    MAX_REPORT_BYTES,
     PIECE_BYTES,
     UNKNOWN_JOB,
     AskJobProgress,
@@ -48,7 +48,7 @@ STOP_WITHIN_S = 15.0
 UPLOAD_WITHIN_S = 120.0
 """Time after which a node drops an unfinished upload of a job."""
 
-COMMAND = python_command("garrison.history.rehearsal.job_process")
+MODULE = "garrison.history.rehearsal.job_process"
 
 
 @dataclass(slots=True)
@@ -178,42 +178,30 @@ class NodeJobs:
         try:
             async with self._slots:
                 job.progress = JobProgress(state="running")
-                code = await self._run_process(
-                    job, await asyncio.to_thread(lambda: encode(self._prepare(order)))
-                )
-            reason = f"the process of the job gave no report: {exit_text(code)}"
+                await self._run_process(job, await asyncio.to_thread(lambda: encode(self._prepare(order))))
+        except ChildProcessError as error:
+            reason = f"the process of the job gave no report: {error}"
         except (GarrisonError, OSError) as error:
             reason = str(error)
         finally:
             if not job.progress.is_over:
                 job.progress = replace(job.progress, state="stopped") if job.stop.is_set() else failed(reason)
 
-    async def _run_process(self, job: KeptJob, order: bytes) -> int:
-        """Return the exit status of the job's process. `job_process` describes its input and output."""
-        pipe = asyncio.subprocess.PIPE
-        process = await asyncio.create_subprocess_exec(
-            *COMMAND, stdin=pipe, stdout=pipe, limit=PIECE_BYTES, preexec_fn=die_with_parent(signal.SIGKILL)
-        )
-        assert process.stdin is not None and process.stdout is not None
-        watch = self._tasks.start(self._end_in_time(job, process), name="limit")
+    async def _run_process(self, job: KeptJob, order: bytes) -> None:
+        """Follow the job's process until its report. `job_process` describes its messages."""
+        child = await spawn(MODULE, max_reply_bytes=MAX_REPORT_BYTES)
+        watch = self._tasks.start(self._end_in_time(job, child), name="limit")
         try:
-            process.stdin.write(order)
-            process.stdin.close()
-            with suppress(asyncio.IncompleteReadError):  # the exit status says why the output ends early
-                while not job.progress.is_over:
-                    progress = decode(await process.stdout.readuntil(), JobProgress)
-                    job.report = await process.stdout.readexactly(progress.report_bytes)
-                    job.progress = progress
-            return await process.wait()
+            child.channel.send(order)
+            while not (progress := decode(await child.receive(), JobProgress)).is_over:
+                job.progress = progress
+            job.report = await child.receive()
+            job.progress = progress
         finally:
             watch.cancel()
-            with suppress(ProcessLookupError):
-                process.kill()
-            await process.wait()
+            await child.end()
 
-    async def _end_in_time(self, job: KeptJob, process: asyncio.subprocess.Process) -> None:
+    async def _end_in_time(self, job: KeptJob, child: ChildProcess) -> None:
         await pause(self._clock, MAX_RUN_S, job.stop)
-        with suppress(ProcessLookupError):
-            process.terminate()
-            await self._clock.sleep(STOP_WITHIN_S)
-            process.kill()
+        child.send_signal(signal.SIGTERM)
+        await child.wait(kill_after_s=STOP_WITHIN_S)

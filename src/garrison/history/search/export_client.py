@@ -7,17 +7,14 @@ Each step waits for the next one, so a slow caller slows the search down.
 
 from __future__ import annotations
 
-import asyncio
-import signal
 import tempfile
-from asyncio.subprocess import PIPE
 from collections.abc import AsyncGenerator, AsyncIterator
 
 import orjson
 from msgspec.structs import replace
 
 from garrison.core.errors import CoordinationError, Refused, StoreError
-from garrison.core.process import die_with_parent, python_command
+from garrison.core.process import BACKGROUND_NICENESS, spawn
 from garrison.history.folder_store import EXPORT_PREFIX, make_root
 from garrison.history.search.cluster_client import ClusterSearch, NodeOutcome
 from garrison.history.search.messages import (
@@ -26,9 +23,7 @@ from garrison.history.search.messages import (
     ExportRecords,
     FindAlerts,
     FoundAlerts,
-    framed,
 )
-from garrison.history.search.service import read_frame
 from garrison.history.source_logs import BLOCK_BYTES, MAX_LINE_BYTES
 
 FORMATS = {
@@ -58,24 +53,26 @@ async def export(
         return
     try:
         with tempfile.TemporaryDirectory(prefix=EXPORT_PREFIX, dir=make_root(search.port.logs)) as folder:
-            command = python_command(
-                "garrison.history.search.export_process", form, str(search.port.logs), folder
+            child = await spawn(
+                "garrison.history.search.export_process",
+                form,
+                search.port.logs,
+                folder,
+                max_reply_bytes=16 * BLOCK_BYTES,
+                niceness=BACKGROUND_NICENESS,
             )
-            process = await asyncio.create_subprocess_exec(
-                *command, stdin=PIPE, stdout=PIPE, preexec_fn=die_with_parent(signal.SIGKILL)
-            )
-            assert process.stdin is not None and process.stdout is not None
             try:
                 async for node, lines in blocks:
-                    process.stdin.write(framed(node.encode()) + framed(lines))
-                    yield await read_frame(process.stdout, 16 * BLOCK_BYTES)
-                process.stdin.write_eof()
-                while piece := await read_frame(process.stdout, BLOCK_BYTES):
-                    yield piece
+                    child.channel.send(node.encode())
+                    child.channel.send(lines)
+                    yield await child.receive()
+                child.channel.send(b"")
+                while chunk := await child.receive():
+                    yield chunk
             finally:
-                if process.returncode is None:
-                    process.kill()
-                await process.communicate()
+                await child.end()
+    except ChildProcessError as error:
+        raise CoordinationError(f"the process of the export failed: {error}") from error
     except OSError as error:
         raise StoreError("the export", error.strerror or str(error)) from error
 

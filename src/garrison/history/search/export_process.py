@@ -1,8 +1,8 @@
 """The process that turns JSON lines into CSV or Parquet: `python -m garrison.history.search.export_process FORMAT LOGS
 FOLDER`.
 
-It reads two frames, the name of a node and its lines, and answers with one frame of the file. After the end of the
-input it sends the rest of the file and an empty frame. Parquet has its index at the end, so its parts wait in FOLDER
+It reads two frames, the name of a node and its lines, and answers with one frame of the file. After an empty
+name it sends the rest of the file and an empty frame. Parquet has its index at the end, so its parts wait in FOLDER
 until then.
 """
 
@@ -11,33 +11,28 @@ from __future__ import annotations
 import codecs
 import csv
 import io
-import os
 import shutil
 import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+from garrison.core.process import ParentChannel, begin_child
 from garrison.core.spreadsheet import guard_cell
 from garrison.history.columns import CHOSEN, COPIED, parsed
 from garrison.history.database import PARQUET, HistoryDatabase, file_list
-from garrison.history.search.messages import LENGTH_BYTES, MAX_ANSWER_BYTES, framed
+from garrison.history.search.messages import MAX_ANSWER_BYTES
 from garrison.history.text import from_engine_text
 
-NICE = 10
 MAX_FREE_SHARE = 0.25
 """The share of the free disk space for the parts; the whole file needs as much again."""
 _CSV_COLUMNS = ("node", *COPIED, *CHOSEN, "related.hash", "event.original")
 
 
-def _read() -> bytes:
-    return sys.stdin.buffer.read(int.from_bytes(sys.stdin.buffer.read(LENGTH_BYTES)))
-
-
-def _loaded(engine: HistoryDatabase) -> Iterator[str]:
+def _loaded(engine: HistoryDatabase, parent: ParentChannel) -> Iterator[str]:
     """Give each block of the input to the engine, and yield the name of its node."""
-    while node := _read():
+    while node := parent.receive():
         engine.clear()
-        engine.add(_read())
+        engine.add(parent.receive())
         yield node.decode()
 
 
@@ -47,13 +42,13 @@ def _cell(value: object) -> object:
     return guard_cell(text) if isinstance(text, str) else text
 
 
-def _as_csv(engine: HistoryDatabase, select: str) -> Iterator[bytes]:
+def _as_csv(engine: HistoryDatabase, select: str, nodes: Iterator[str]) -> Iterator[bytes]:
     """Yield the rows of each block. The byte order mark tells spreadsheets that the file is UTF-8."""
     head = codecs.BOM_UTF8 + ",".join(("timestamp", *_CSV_COLUMNS)).encode() + b"\r\n"
     columns = ", ".join(f'"{name}"' for name in _CSV_COLUMNS)
     time = """strftime(make_timestamp(epoch_us("@timestamp")), '%Y-%m-%dT%H:%M:%S.%gZ')"""
     sql = f"SELECT {time}, {columns} FROM ({select})"
-    for node in _loaded(engine):
+    for node in nodes:
         text = io.StringIO()
         csv.writer(text).writerows(map(_cell, row) for row in engine.duck.execute(sql, [node]).fetchall())
         yield head + from_engine_text(text.getvalue()).decode("utf-8", "replace").encode()
@@ -62,7 +57,7 @@ def _as_csv(engine: HistoryDatabase, select: str) -> Iterator[bytes]:
         yield head
 
 
-def _as_parquet(engine: HistoryDatabase, select: str, folder: Path) -> Iterator[bytes]:
+def _as_parquet(engine: HistoryDatabase, select: str, nodes: Iterator[str], folder: Path) -> Iterator[bytes]:
     files: list[Path] = []
     room = shutil.disk_usage(folder).free * MAX_FREE_SHARE
 
@@ -74,7 +69,7 @@ def _as_parquet(engine: HistoryDatabase, select: str, folder: Path) -> Iterator[
         )
         return files[-1]
 
-    for node in _loaded(engine):
+    for node in nodes:
         room -= write(select, node).stat().st_size
         if room < 0:
             sys.exit("An export as Parquet is too large for the free disk space: choose CSV or JSON lines.")
@@ -86,15 +81,18 @@ def _as_parquet(engine: HistoryDatabase, select: str, folder: Path) -> Iterator[
 
 
 def main(form: str, logs: str, folder: str) -> None:
-    """Convert standard input to standard output."""
-    os.nice(NICE)
+    """Convert the parent's blocks."""
+    parent = begin_child()
     engine = HistoryDatabase(Path(logs))
     lines = parsed("alerts", engine.lines_path)  # exported events have the form of alerts
     select = f"""SELECT ? AS node, *, record ->> '$.full_log' AS "event.original" FROM ({lines})"""
-    for piece in _as_csv(engine, select) if form == "csv" else _as_parquet(engine, select, Path(folder)):
-        sys.stdout.buffer.write(framed(piece))
-        sys.stdout.buffer.flush()
-    sys.stdout.buffer.write(framed(b""))
+    nodes = _loaded(engine, parent)
+    chunks = (
+        _as_csv(engine, select, nodes) if form == "csv" else _as_parquet(engine, select, nodes, Path(folder))
+    )
+    for chunk in chunks:
+        parent.send(chunk)
+    parent.send(b"")
 
 
 if __name__ == "__main__":

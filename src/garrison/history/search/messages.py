@@ -34,7 +34,6 @@ SEARCH_S = 20.0
 """Time of a node for one search."""
 MAX_FIELDS = 4
 """Fields of one count."""
-LENGTH_BYTES = 4
 
 FieldName = Annotated[str, Meta(pattern=rf"^{FIELD}\Z", max_length=256)]
 Seconds = Annotated[float, Meta(gt=0, le=120)]
@@ -217,11 +216,6 @@ T = TypeVar("T")
 _encode = msgspec.msgpack.Encoder().encode
 _decode_request = msgspec.msgpack.Decoder(SearchRequest).decode
 _decode_reply = msgspec.msgpack.Decoder(SearchReply).decode
-
-
-def framed(data: bytes) -> bytes:
-    """Return the data after its length, for a pipe to or from a child process."""
-    return len(data).to_bytes(LENGTH_BYTES) + data
 
 
 def encode_request(request: SearchRequest) -> bytes:

@@ -1,8 +1,8 @@
-"""The process that searches the history: `python -m garrison.history.search.search_process LOGS`, started by the node.
+"""The process that searches the history: `python -m garrison.history.search.search_process LOGS SOCKET`.
 
     node ──socket──▶ this process ──fork──▶ a child: reads one request, writes its replies, exits
 
-Standard input is a socket that passes one connection for each request. The child inherits all imports, which take most
+The socket passes one connection for each request. The child inherits all imports, which take most
 of the time of a short search. `scan` does the work.
 """
 
@@ -24,24 +24,21 @@ from typing import NoReturn
 import duckdb
 
 from garrison.core.errors import PeerError
-from garrison.core.process import die_with_parent
+from garrison.core.process import ParentChannel, begin_child, die_with_parent, lower_priority_after
 from garrison.history.search.messages import (
     ExportRecords,
     SearchFailure,
     SearchReply,
     decode_request,
     encode_reply,
-    framed,
 )
 from garrison.history.search.scan import export, search
 
-NICE, PRIORITY_CPU_S = 10, 1.0
+PRIORITY_CPU_S = 1.0
 """Each search runs at normal priority for its first second of CPU time, because a user waits for the page. Then it
 gives way to the node's own work."""
 MAX_SPACE_BYTES = 3 << 30
 """Address space of the process. `memory_limit` bounds its real use, which is far less."""
-INPUT = 0
-"""The file descriptor of the socket to the node."""
 IDLE_TIMEOUT_S = 300.0
 """The process exits after this time without a request."""
 
@@ -61,16 +58,13 @@ def _replies(data: bytes, logs: Path) -> Iterator[SearchReply]:
         yield SearchFailure(reason=f"the history cannot be read: {error.strerror}")
 
 
-def serve(link: socket.socket, logs: Path) -> None:
-    """Send the process id, then reply to one request."""
-    link.sendall(b"%d\n" % os.getpid())
-    data = bytearray()
-    while piece := link.recv(1 << 16):
-        data += piece
-    signal.signal(signal.SIGPROF, lambda *_: os.nice(NICE))
-    signal.setitimer(signal.ITIMER_PROF, PRIORITY_CPU_S)
-    for reply in _replies(bytes(data), logs):
-        link.sendall(framed(encode_reply(reply)))
+def serve(node: ParentChannel, logs: Path) -> None:
+    """Read one request, send the process id, then send the replies."""
+    request = node.receive()
+    node.send(b"%d" % os.getpid())
+    lower_priority_after(PRIORITY_CPU_S)
+    for reply in _replies(request, logs):
+        node.send(encode_reply(reply))
 
 
 def _reap_children(*_: object) -> None:
@@ -85,8 +79,8 @@ def _run_child(die_with_node: Callable[[], None] | None, link: socket.socket, lo
     try:
         if die_with_node is not None:
             die_with_node()
-        serve(link, logs)
-    except ConnectionError:
+        serve(ParentChannel(link), logs)
+    except EOFError:
         pass  # the client no longer waits
     except Exception:  # noqa: BLE001  the root of a process
         traceback.print_exc()
@@ -96,11 +90,12 @@ def _run_child(die_with_node: Callable[[], None] | None, link: socket.socket, lo
 
 def main() -> None:
     """Fork a child for each request, until the node ends or no request comes for `IDLE_TIMEOUT_S`."""
+    begin_child()
     resource.setrlimit(resource.RLIMIT_AS, (MAX_SPACE_BYTES, MAX_SPACE_BYTES))
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     signal.signal(signal.SIGCHLD, _reap_children)
     node, logs, die_with_node = (
-        socket.socket(fileno=INPUT),
+        socket.socket(fileno=int(sys.argv[2])),
         Path(sys.argv[1]),
         die_with_parent(signal.SIGKILL),
     )
@@ -113,7 +108,7 @@ def main() -> None:
         if os.fork() == 0:
             _run_child(die_with_node, link, logs)
         link.close()
-    node.detach()
+    node.close()
 
 
 if __name__ == "__main__":

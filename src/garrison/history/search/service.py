@@ -12,7 +12,6 @@ import os
 import secrets
 import signal
 import socket
-from asyncio.subprocess import Process
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -20,11 +19,10 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from garrison.core.errors import CoordinationError, PeerError, Refused
-from garrison.core.process import die_with_parent, python_command
+from garrison.core.process import Channel, ChildProcess, spawn
 from garrison.core.tasks import Stop
 from garrison.history.folder_store import SegmentFolder
 from garrison.history.search.messages import (
-    LENGTH_BYTES,
     ExportChunk,
     ExportRecords,
     decode_reply,
@@ -57,7 +55,7 @@ log = logging.getLogger(__name__)
 class _ForkServer:
     """The process that forks a child for each connection it receives."""
 
-    process: Process
+    process: ChildProcess
     link: socket.socket
 
 
@@ -66,17 +64,23 @@ class _SearchChild:
     """The process of one request."""
 
     pid: int
-    reader: asyncio.StreamReader
-    writer: asyncio.StreamWriter
+    channel: Channel
 
     async def reply(self) -> bytes:
-        """Return the next reply; kill the child when the request is canceled or the reply is too long."""
+        """Return the next reply; kill the child when the request is canceled or the reply is too long.
+
+        Raises `CoordinationError`.
+        """
         try:
-            return await read_frame(self.reader, MAX_REPLY_BYTES)
-        except BaseException:
-            if not self.reader.at_eof():
-                with suppress(ProcessLookupError):
-                    os.kill(self.pid, signal.SIGKILL)
+            return await self.channel.receive()
+        except EOFError as error:
+            log.error("A search ended without a reply.")
+            raise CoordinationError("the search ended without a reply") from error
+        except BaseException as error:
+            with suppress(ProcessLookupError):
+                os.kill(self.pid, signal.SIGKILL)
+            if isinstance(error, PeerError):
+                raise CoordinationError("the reply of the search is too long") from error
             raise
 
 
@@ -102,13 +106,11 @@ class SearchService:
     async def end(self) -> None:
         """End the exports and the fork server."""
         for token in list(self._exports):
-            self._resume(token).writer.close()
+            self._resume(token).channel.close()
         fork_server, self._fork_server = self._fork_server, None
         if fork_server is not None:
             fork_server.link.close()
-            if fork_server.process.returncode is None:
-                fork_server.process.kill()
-            await fork_server.process.wait()
+            await fork_server.process.end()
 
     async def answer(self, data: bytes) -> bytes:
         """Return the child's reply to an encoded request.
@@ -138,7 +140,7 @@ class SearchService:
                 try:
                     return await child.reply()
                 finally:
-                    child.writer.close()
+                    child.channel.close()
         finally:
             self._slots.release()
 
@@ -157,7 +159,7 @@ class SearchService:
                 loop = asyncio.get_running_loop()
                 self._exports[following] = (
                     child,
-                    loop.call_later(EXPORT_IDLE_S, lambda: self._resume(following).writer.close()),
+                    loop.call_later(EXPORT_IDLE_S, lambda: self._resume(following).channel.close()),
                 )
             return encode_reply(replace(piece, token=following))
         except PeerError as error:
@@ -165,7 +167,7 @@ class SearchService:
         finally:
             self._exporting -= 1
             if child is not None and following not in self._exports:
-                child.writer.close()
+                child.channel.close()
 
     def _resume(self, token: str) -> _SearchChild:
         child, timer = self._exports.pop(token)
@@ -187,26 +189,24 @@ class SearchService:
     async def _child_for(self, data: bytes) -> _SearchChild:
         """Return a child that has the request. Tries twice, because an idle fork server may exit at this moment."""
         for _ in range(2):
-            reader, writer = await self._connected()
-            child = b""
+            channel = await self._connected()
+            pid = b""
             try:
-                writer.write(data)
-                writer.write_eof()
-                if child := await reader.readline():
-                    return _SearchChild(int(child), reader, writer)
-            except ConnectionError:
-                pass
+                channel.send(data)
+                with suppress(EOFError):
+                    pid = await channel.receive()
+                    return _SearchChild(int(pid), channel)
             finally:
-                if not child:
-                    writer.close()
+                if not pid:
+                    channel.close()
             await self.end()
         log.error("The process that searches alerts exits immediately.")
         raise CoordinationError("the process that searches alerts exits immediately")
 
-    async def _connected(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    async def _connected(self) -> Channel:
         """Return a connection to a new child."""
         async with self._starting:
-            if self._fork_server is None or self._fork_server.process.returncode is not None:
+            if self._fork_server is None or self._fork_server.process.has_exited:
                 await self.end()
                 self._fork_server = await self._start()
             mine, theirs = socket.socketpair()
@@ -215,27 +215,10 @@ class SearchService:
                     socket.send_fds(self._fork_server.link, [b"?"], [theirs.fileno()])
                 except OSError:
                     log.debug("the process that searches alerts has just exited")
-        return await asyncio.open_connection(sock=mine)
+        return await Channel.open(mine, MAX_REPLY_BYTES)
 
     async def _start(self) -> _ForkServer:
         mine, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         mine.setblocking(False)
         with theirs:
-            process = await asyncio.create_subprocess_exec(
-                *python_command(MODULE, str(self._logs)),
-                stdin=theirs.fileno(),
-                preexec_fn=die_with_parent(signal.SIGKILL),
-            )
-        return _ForkServer(process, mine)
-
-
-async def read_frame(reader: asyncio.StreamReader, max_bytes: int) -> bytes:
-    """Return the data of a child's next frame. Raises `CoordinationError`."""
-    try:
-        size = int.from_bytes(await reader.readexactly(LENGTH_BYTES))
-        if size > max_bytes:
-            raise CoordinationError("the reply of the search is too long")
-        return await reader.readexactly(size)
-    except (asyncio.IncompleteReadError, ConnectionError) as error:
-        log.error("A search ended without a reply.")
-        raise CoordinationError("the search ended without a reply") from error
+            return _ForkServer(await spawn(MODULE, self._logs, sockets=[theirs]), mine)

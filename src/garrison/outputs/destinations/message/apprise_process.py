@@ -1,7 +1,7 @@
-"""The child process that calls Apprise. It ends when its input closes.
+"""The child process that calls Apprise. It ends when its channel closes.
 
-    in:   ["slack://...", "title", "body", "warning"]       one line for each message
-    out:  ""                                                or the reason of the failure
+    in:   ["slack://...", "title", "body", "warning"]       one frame for each message
+    out:  nothing                                           or the reason of the failure
 
 Apprise blocks and reads answers without a limit, so it does not run inside of the node.
 """
@@ -12,12 +12,12 @@ import json
 import logging
 import resource
 import socket
-import sys
 from functools import cache
 from importlib.util import find_spec
 from typing import TYPE_CHECKING
 
 from garrison.core.connect import open_blocking_socket
+from garrison.core.request_process import serve_requests
 
 if TYPE_CHECKING:
     from apprise import Apprise
@@ -50,11 +50,9 @@ def notify(url: str, title: str, body: str, kind: str) -> str:
 
 
 def main() -> None:
-    """Answer each line of the input."""
+    """Answer each request of the node."""
     resource.setrlimit(resource.RLIMIT_DATA, (MAX_MEMORY_BYTES, MAX_MEMORY_BYTES))
-    answers, sys.stdout = sys.stdout, sys.stderr
-    for line in sys.stdin.buffer:
-        print(json.dumps(notify(*json.loads(line))), file=answers, flush=True)
+    serve_requests(lambda request: notify(*json.loads(request)).encode(errors="replace"))
 
 
 if __name__ == "__main__":

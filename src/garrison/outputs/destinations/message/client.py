@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
-import asyncio
 import math
 import re
-import sys
 from collections.abc import Sequence
-from contextlib import suppress
-from subprocess import DEVNULL, PIPE
 
 import msgspec
 
 from garrison.config.outputs.kinds import MessageOutputConfig
 from garrison.core.log import printable
-from garrison.core.process import exit_text
+from garrison.core.process import ChildProcess, spawn
 from garrison.outputs.alert import OutgoingAlert
 from garrison.outputs.destination import BatchReceipt, Destination, DestinationUnavailable, OutputContext
 from garrison.outputs.destinations.message import apprise_process
@@ -46,30 +42,26 @@ class MessageDestination(Destination):
         self._config = config
         self._clock = context.clock
         self._sent_at = -math.inf
-        self._child: asyncio.subprocess.Process | None = None
+        self._child: ChildProcess | None = None
 
     async def start(self) -> None:
-        self._child = await asyncio.create_subprocess_exec(
-            sys.executable, "-P", apprise_process.__file__, stdin=PIPE, stdout=PIPE, stderr=DEVNULL
-        )
+        self._child = await spawn(apprise_process.__name__, is_quiet=True)  # its output may hold the URL
 
     def delay_s(self, oldest: OutgoingAlert) -> float:
         return self._sent_at + _PAUSES_S.get(self._config.target, 0) - self._clock.monotonic()
 
     async def send(self, batch: Sequence[OutgoingAlert]) -> BatchReceipt:
-        child = self._child
-        assert child is not None and child.stdin is not None and child.stdout is not None
-        if child.returncode is None:
-            child.stdin.write(msgspec.json.encode([self._config.url, *message_of(batch[0])]) + b"\n")
-        if not (answer := await child.stdout.readline()):
-            raise DestinationUnavailable(f"the process of Apprise: {exit_text(await child.wait())}")
+        assert self._child is not None
+        self._child.channel.send(msgspec.json.encode([self._config.url, *message_of(batch[0])]))
+        try:
+            reason = (await self._child.receive()).decode()
+        except ChildProcessError as error:
+            raise DestinationUnavailable(f"the process of Apprise: {error}") from error
         self._sent_at = self._clock.monotonic()
-        if reason := msgspec.json.decode(answer, type=str):
+        if reason:
             raise DestinationUnavailable(reason)
         return BatchReceipt(1)
 
     async def close(self) -> None:
         if self._child is not None:
-            with suppress(ProcessLookupError):
-                self._child.kill()
-            await self._child.wait()
+            await self._child.end()

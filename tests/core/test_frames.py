@@ -7,9 +7,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from garrison.core.errors import PeerError
-from garrison.processes.frames import MAX_FRAME_BYTES, ProcessFrameReader, encode_frame
+from garrison.core.frames import MAX_FRAME_BYTES, ProcessFrameReader, encode_frame
 
-CONTENTS = st.lists(st.binary(min_size=1, max_size=60), max_size=8)
+CONTENTS = st.lists(st.binary(max_size=60), max_size=8)
 
 
 @given(CONTENTS, st.lists(st.integers(0, 400), max_size=10))
@@ -31,9 +31,8 @@ def test_any_bytes_give_frames_or_a_refusal(data: bytes) -> None:
     assert sum(len(content) + 4 for content in found) <= len(data)
 
 
-@pytest.mark.parametrize("length", [0, MAX_FRAME_BYTES + 1])
-def test_a_length_that_is_none_is_refused(length: int) -> None:
-    with pytest.raises(PeerError):
-        ProcessFrameReader().feed(length.to_bytes(4, "little") + b"x")
-    with pytest.raises(PeerError):
-        encode_frame(b"x" * length)
+def test_a_length_above_the_limit_is_refused() -> None:
+    with pytest.raises(PeerError, match="the limit is 1,048,576"):
+        ProcessFrameReader().feed((MAX_FRAME_BYTES + 1).to_bytes(4, "little") + b"x")
+    with pytest.raises(PeerError, match="the limit is 3"):
+        encode_frame(b"four", 3)
