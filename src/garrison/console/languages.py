@@ -17,6 +17,8 @@ from babel import Locale
 from babel.dates import format_timedelta
 from babel.numbers import format_decimal
 
+from garrison.core.times import parse_iso_time
+
 ENGLISH, CHINESE = "en", "zh-Hans"
 NAMES = {ENGLISH: "English", CHINESE: "简体中文"}
 """Each language under its own name."""
@@ -112,10 +114,7 @@ def moment_of(at: datetime | float | str | None) -> datetime | None:
     The result is None for None, for times before 1970, and for the far future, which means "always".
     """
     if isinstance(at, str):
-        try:
-            at = datetime.fromisoformat(at)
-        except ValueError:
-            return None
+        at = parse_iso_time(at)
     if isinstance(at, int | float):
         at = datetime.fromtimestamp(at, UTC) if 0 < at < 4e9 else None
     if at is None or not 1970 <= at.year <= 2100:
@@ -125,12 +124,8 @@ def moment_of(at: datetime | float | str | None) -> datetime | None:
 
 def utc_text(text: str, zone: tzinfo = UTC) -> str:
     """Return `2026-12-17T08:15:09Z` for an ISO time, by default in `zone`. Empty for other texts."""
-    try:
-        found = datetime.fromisoformat(text)
-        found = found.replace(tzinfo=found.tzinfo or zone).astimezone(UTC)
-    except (ValueError, OverflowError):
-        return ""
-    return found.isoformat(timespec="seconds").replace("+00:00", "Z")
+    at = parse_iso_time(text, zone)
+    return at.isoformat(timespec="seconds").replace("+00:00", "Z") if at else ""
 
 
 def N_(message: str) -> str:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from datetime import UTC, date, datetime, timedelta
+from datetime import date, timedelta
 from typing import Literal, NamedTuple
 
 Kind = Literal["alerts", "events"]
@@ -70,11 +70,6 @@ class Segment(NamedTuple):
 def day_name(at_ms: int) -> str:
     """Return the day in UTC: `2026-11-25`."""
     return (date(1970, 1, 1) + timedelta(min(max(at_ms, 0), MAX_MS) // DAY_MS)).isoformat()
-
-
-def time_text(at_ms: float) -> str:
-    """Return `2026-11-25T12:00:00Z`."""
-    return datetime.fromtimestamp(min(max(0, at_ms), MAX_MS) / 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def decode_segment(name: str) -> Segment | None:

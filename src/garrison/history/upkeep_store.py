@@ -11,6 +11,7 @@ from pathlib import Path
 from garrison.alerts.rotation import EVENT_SPOOL
 from garrison.config.model import HistoryConfig
 from garrison.core.errors import StoreError
+from garrison.core.times import time_text
 from garrison.history.folder_store import EXPORT_PREFIX, ROOT, SegmentFolder, all_folders, locked
 from garrison.history.retention import StoredFile, expired
 from garrison.history.segments import (
@@ -25,7 +26,6 @@ from garrison.history.segments import (
     decode_segment,
     lost,
     merges,
-    time_text,
 )
 from garrison.history.source_logs import STREAMS, SourceLogFile, log_paths, read_log
 

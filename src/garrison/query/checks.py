@@ -4,19 +4,20 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import datetime
 from enum import Enum, auto
 from functools import lru_cache
 from typing import Any
 
+from garrison.core.times import parse_duration, parse_iso_time
 from garrison.query.networks import MAPPED_PREFIX, is_network
 from garrison.query.syntax import SEARCH, Clause, Condition, Dialect, OperatorError, QueryError, parse_query
 
 NUMBER = r"-?[0-9]{1,30}(?:\.[0-9]{1,18})?"
 _NUMBER = re.compile(NUMBER)
-_DURATION = re.compile(r"([0-9]{1,9})([dhms]?)")
-_UNITS_S = {"d": 86400, "h": 3600, "m": 60}
+_STOCK_DURATION = re.compile(r"[0-9]{1,9}[dhms]?")
 _REVERSED = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
 _IPV4 = re.compile(r"[0-9]{1,3}(?:\.[0-9]{1,3}){3}")
 
@@ -92,7 +93,7 @@ def check_of(clause: Clause, kind: FieldKind, dialect: Dialect, at: datetime | N
         op = "in"  # an IPv6 address has many spellings, also in the lists of 4.x
     if op == "=" or op in _REVERSED:
         if kind is FieldKind.DATE:
-            op, seconds = _date_comparison(op, value, at)
+            op, seconds = _date_comparison(op, value, dialect, at)
             return Check(quantifier, op, Reading.SECONDS, (seconds,))
         if kind is FieldKind.MANY and op != "=":
             raise OperatorError(f"'{op}' cannot be used with {clause.field}, which has several values")
@@ -145,17 +146,17 @@ def version_of(text: str) -> tuple[int, ...] | None:
 
 def seconds_of(text: str) -> float | None:
     """Return the Unix time of an ISO time or date, which is in UTC unless it has a zone; None for any other text."""
-    try:
-        parsed = datetime.fromisoformat(text)
-        return (parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)).astimezone(UTC).timestamp()
-    except (ValueError, OverflowError):
-        return None
+    at = parse_iso_time(text)
+    return at.timestamp() if at else None
 
 
-def _date_comparison(op: str, value: str, at: datetime | None) -> tuple[str, float]:
+def _date_comparison(op: str, value: str, dialect: Dialect, at: datetime | None) -> tuple[str, float]:
     """Return the operator and the Unix time. `<1d` means "less than a day ago", so a later time."""
-    if at is not None and (duration := _DURATION.fullmatch(value)):
-        return _REVERSED.get(op, op), at.timestamp() - int(duration[1]) * _UNITS_S.get(duration[2], 1)
+    if at is not None and dialect.is_extended and value == "now":
+        return op, at.timestamp()
+    if at is not None and (dialect.is_extended or _STOCK_DURATION.fullmatch(value)):
+        with suppress(ValueError):
+            return _REVERSED.get(op, op), at.timestamp() - parse_duration(value)
     if (seconds := seconds_of(value)) is None:
         span = "" if at is None else ", 7d"
         raise DateError(f"'{value[:40]}' is not a date; write 2026-03-01{span} or 2026-03-01T08:15:30Z")

@@ -128,7 +128,7 @@ def test_silence_is_measured_against_each_habit_on_all_nodes(tmp_path: Path, cap
         ("file", "002", "/old"),
         ("sender", "", "10.9.9.9"),
     }
-    assert "agent 001 host-1 2024-10-05 15:00:01 UTC 33 h 60 min" in printed(status, capsys, 1)
+    assert "agent 001 host-1 2024-10-05 15:00:01 UTC 1.4d 1.0h" in printed(status, capsys, 1)
 
 
 @pytest.mark.parametrize(

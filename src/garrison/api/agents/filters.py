@@ -10,6 +10,7 @@ from garrison.api.agents.items import NOT_SYNCED, SHAPE, STATES, SYNCED, AgentRo
 from garrison.api.http import formats
 from garrison.api.http.listing import picked, where
 from garrison.api.http.parameters import Parameter, Values
+from garrison.core.times import parse_duration
 from garrison.query.checks import version_of
 from garrison.query.networks import is_in_network, is_network
 
@@ -72,7 +73,7 @@ def _tests(values: Values) -> Iterator[tuple[str, Callable[[Any], bool]]]:
 
 def _is_old(values: Values, at: datetime) -> Callable[[AgentRow], bool] | None:
     older = values.get("older_than")
-    if not older or not (seconds := formats.seconds_of(older)):
+    if not older or not (seconds := parse_duration(older)):
         return None
     limit = at.timestamp() - seconds
     return lambda row: _last_seen(row) < limit

@@ -11,12 +11,12 @@ from operator import attrgetter
 from typing import Any, NamedTuple
 
 from garrison.access.rights import Facts
-from garrison.api.http import formats
 from garrison.api.http.envelope import without_nulls
 from garrison.api.http.formats import moment
 from garrison.api.http.listing import ListShape, ValueCache
 from garrison.cluster.rpc.agents import ReplaceAfter
 from garrison.core import version
+from garrison.core.times import parse_duration
 from garrison.query.checks import FieldKind
 from garrison.registry.model import Agent
 from garrison.registry.statuses.model import AgentStatus
@@ -291,7 +291,7 @@ def force_of(body: Mapping[str, Any]) -> ReplaceAfter | None:
     times = (disconnected.get("value", "1h"), force.get("after_registration_time", "1h"))
     if not force.get("enabled", True):
         return None
-    disconnected_s = formats.seconds_of(times[0]) if disconnected.get("enabled", True) else 0
+    disconnected_s = int(parse_duration(times[0])) if disconnected.get("enabled", True) else 0
     return ReplaceAfter(
-        disconnected_time_s=disconnected_s, after_registration_time_s=formats.seconds_of(times[1])
+        disconnected_time_s=disconnected_s, after_registration_time_s=int(parse_duration(times[1]))
     )

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import ipaddress
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import datetime
 
 from garrison.api.http import formats
 from garrison.api.http.errors import failure
 from garrison.api.http.parameters import Parameter, Values
+from garrison.core.times import parse_time
 from garrison.history.search.messages import MAX_DEPTH, MAX_FIELDS, AlertFilter, is_deeper
 from garrison.history.segments import Kind
 from garrison.query import list_filter
 from garrison.query.checks import parse_record_query
 from garrison.query.syntax import FIELD, SEARCH, Condition
 
-MOMENT = formats.form("moment", r"[0-9]{1,9}[smhdw]?|[0-9]{4}-[0-9]{2}-[0-9]{2}[0-9T:.+\-Z ]*", 40)
 TEXT = formats.form("text", r"[^\x00]+", 1024)
 FIELDS = formats.form("fields", rf"{FIELD}(?:,{FIELD}){{0,{MAX_FIELDS - 1}}}", 256)
 LAST_DAY = "24h"
@@ -25,9 +25,12 @@ MAX_LEVEL = 16
 QUERY = Parameter(name="q", form=formats.QUERY, default="", about="a query: name=lib* AND NOT size>=1000")
 TIMES = (
     Parameter(
-        name="since", form=MOMENT, default=LAST_DAY, about="an ISO time, or how long ago: 15m, 24h, 7d"
+        name="since",
+        form=formats.TIME,
+        default=LAST_DAY,
+        about="an ISO time, now, or how long ago: 15m, 24h, 7d",
     ),
-    Parameter(name="until", form=MOMENT, default="", about="the same; the default is now"),
+    Parameter(name="until", form=formats.TIME, default="", about="the same; the default is now"),
 )
 FILTERS = (
     Parameter(name="level", default=0, maximum=MAX_LEVEL, about="the lowest level"),
@@ -46,8 +49,8 @@ def filter_of(
     values: Values, readable: tuple[str, ...] | None, at: datetime, kind: Kind = "alerts"
 ) -> AlertFilter:
     """The filter of a call. Error 400 for invalid times, 1407 for an invalid query."""
-    since = moment_of(values.get("since", ""), "since", at)
-    until = moment_of(values.get("until", ""), "until", at)
+    since = parameter_time(values.get("since", ""), "since", at)
+    until = parameter_time(values.get("until", ""), "until", at)
     if until < since:
         raise failure(1307, f"since: it is later than 'until'; its default is {LAST_DAY} before now")
     return AlertFilter(
@@ -80,18 +83,12 @@ def address_of(text: str) -> str:
     return address
 
 
-def moment_of(text: str, name: str, at: datetime) -> float:
-    """Seconds since 1970 of a time, or of a span before `at`. An empty text means `at`."""
-    if not text:
-        return at.timestamp()
-    if text[-1] in "smhdw" or text.isdigit():
-        span_s = int(text[:-1]) * 604800 if text[-1] == "w" else formats.seconds_of(text)
-        return max(0.0, at.timestamp() - span_s)
+def parameter_time(text: str, name: str, at: datetime) -> float:
+    """Return the time in the parameter `name` as seconds since 1970; `at` for an empty text. Error 1412."""
     try:
-        found = datetime.fromisoformat(text)
-        return max(0.0, (found if found.tzinfo is not None else found.replace(tzinfo=UTC)).timestamp())
-    except (ValueError, OverflowError) as error:
-        raise failure(1412, f"{name}: '{text}' is not a time; write 2026-03-01T08:15:30Z or 7d") from error
+        return parse_time(text or "now", at.timestamp())
+    except ValueError as error:
+        raise failure(1412, f"{name}: {error}") from error
 
 
 def condition_of(text: str) -> Condition | None:

@@ -15,6 +15,7 @@ from garrison.api.http.envelope import ApiReply, result_texts
 from garrison.api.http.errors import failure
 from garrison.api.http.routes import Call
 from garrison.api.ports import Api
+from garrison.core.times import time_text
 from garrison.history.search import export_client, merge
 from garrison.history.search.cluster_client import ClusterSearch, deletions_of, down_text
 from garrison.history.search.lines import alert_of
@@ -27,7 +28,7 @@ from garrison.history.search.messages import (
     CountedValues,
     CountValues,
 )
-from garrison.history.segments import Kind, time_text
+from garrison.history.segments import Kind
 
 MAX_NAMED = 10
 """Rules and agents in a summary."""

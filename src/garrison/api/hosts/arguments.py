@@ -18,12 +18,12 @@ from garrison.hosts.schema import SECOND, agent_number, agent_text
 from garrison.query import list_filter
 from garrison.query.syntax import SEARCH, Dialect
 
-_TIME = formats.form("moment", f"now|{alert_filter.MOMENT.pattern.pattern}", alert_filter.MOMENT.maximum)
-
 
 def time_parameter(name: str, about: str) -> Parameter:
     """Return a parameter for a time."""
-    return Parameter(name=name, form=_TIME, about=f"{about}: an ISO time, a span before now (7d), or now")
+    return Parameter(
+        name=name, form=formats.TIME, about=f"{about}: an ISO time, a span before now (7d), or now"
+    )
 
 
 AS_OF = time_parameter("as_of", "the state at this time")
@@ -32,7 +32,7 @@ AS_OF = time_parameter("as_of", "the state at this time")
 def moment_in(call: Call, name: str) -> int | None:
     """Return the moment of a parameter; None for the present. Error 1412."""
     text = call.values.get(name)
-    return None if text in (None, "now") else round(alert_filter.moment_of(text, name, call.at) * SECOND)
+    return None if text in (None, "now") else round(alert_filter.parameter_time(text, name, call.at) * SECOND)
 
 
 def start_in(call: Call, name: str, end: str) -> int | None:

@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
+from garrison.core.times import TIME_PATTERN
+
 _WORDY = r"\w,\-.+\s:"
 _SYMBOLS = _WORDY + r"*<>!/()\[\]'|=~#" + '"'
 _BLANKS, _ASCII_LETTERS, _LETTERS = r" \t\n\r\f\v", "A-Za-z0-9_", r"\p{L}\p{N}_"
@@ -78,6 +80,7 @@ QUERY_TOLD = form("query", rf"{_CLAUSE}(?:[;,]{_CLAUSE})*", 4096)
 """The description of queries. The form of fields is checked here; all other faults have errors with numbers."""
 
 TIMEFRAME = form("timeframe", r"[0-9]+[dhms]?", 12, re.ASCII)
+TIME = form("moment", TIME_PATTERN, 40)
 KEY = form("wazuh_key", r"[A-Za-z0-9]{64}", 64)
 GIVEN_KEY = form("wazuh_key", r"[A-Za-z0-9]{0,64}", 64)
 """A key that is too short has its own error."""
@@ -96,12 +99,6 @@ ANY = form("text", r"[^\x00]*", 65536)
 FILE_NAME = form("file_name", r"(?!.*\.\.)(?!\.$)[\w\-.@+=,:;!()\[\]{}~#$&'^ ]+", 200, re.ASCII)
 USER_NAME = form("names", r"[\w\-.%]{4,64}", 64, re.ASCII)
 ROLE_NAME = form("names", r"[\w\-.%]{1,64}", 64, re.ASCII)
-
-
-def seconds_of(timeframe: str) -> int:
-    """Seconds of `7d`, `12h`, `30m`, `45s` or plain `45`."""
-    factor = {"d": 86400, "h": 3600, "m": 60, "s": 1}.get(timeframe[-1])
-    return int(timeframe) if factor is None else int(timeframe[:-1]) * factor
 
 
 def moment(at: float) -> str | None:

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from garrison.access.rights import DENIED
-from garrison.api.alerts.filter import MOMENT, moment_of
+from garrison.api.alerts.filter import parameter_time
 from garrison.api.http import envelope, formats
 from garrison.api.http.errors import failure
 from garrison.api.http.parameters import BodyMember, Parameter, file_content
@@ -36,8 +36,8 @@ from garrison.history.rehearsal.rpc import (
 
 JOB = Parameter(name="job", form=formats.form("job", r"[0-9a-f]{16}", 16), required=True)
 PERIOD = (
-    BodyMember(name="since", form=MOMENT, maximum=40),
-    BodyMember(name="until", form=MOMENT, maximum=40),
+    BodyMember(name="since", form=formats.TIME, maximum=40),
+    BodyMember(name="until", form=formats.TIME, maximum=40),
 )
 GROUP = BodyMember(name="group", form=formats.GROUP, maximum=255)
 REHEARSAL = (
@@ -107,10 +107,12 @@ async def _start(make_task: Callable[[Call], JobTask], since: str, call: Call, a
     _require_all(call)
     body = call.body
     try:
-        until = min(call.at.timestamp(), moment_of(body.get("until", ""), "until", call.at))
+        until = min(call.at.timestamp(), parameter_time(body.get("until", ""), "until", call.at))
         request = JobRequest(
             task=await api.thread_pool(lambda: make_task(call)),
-            period=ReplayPeriod(since=moment_of(body.get("since", since), "since", call.at), until=until),
+            period=ReplayPeriod(
+                since=parameter_time(body.get("since", since), "since", call.at), until=until
+            ),
             group=body.get("group", ""),
             max_alerts_per_day=body.get("max_alerts_per_day"),
         )

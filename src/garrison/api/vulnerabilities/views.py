@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from garrison.api.agents.routes import AGENT, AGENTS
 from garrison.api.agents.views import required_row, selected
-from garrison.api.alerts.filter import MOMENT, moment_of
+from garrison.api.alerts.filter import parameter_time
 from garrison.api.http import envelope, formats
 from garrison.api.http.envelope import ApiReply, Failures, result_texts
 from garrison.api.http.errors import failure
@@ -46,7 +46,9 @@ RETURNED = result_texts("vulnerabilities", "were returned")
 
 _HOSTS = (AGENTS, Parameter(name="group", form=formats.GROUP, default="", about="only hosts of this group"))
 _TIME = (
-    Parameter(name="as_of", form=MOMENT, default="", about="an ISO time, or how long ago: 24h, 7d"),
+    Parameter(
+        name="as_of", form=formats.TIME, default="", about="an ISO time, now, or how long ago: 24h, 7d"
+    ),
     Parameter(
         name="knowledge", choices=("today", "then"), default="today", about="the feed of today or of as_of"
     ),
@@ -137,7 +139,7 @@ def _with_values(wanted: FindingFilter, call: Call) -> FindingFilter:
     values = {name: value for name, value in call.values.items() if name in FindingFilter.__struct_fields__}
     if text := values.pop("as_of", ""):
         values["as_of"] = datetime.fromtimestamp(
-            min(moment_of(text, "as_of", call.at), call.at.timestamp()), UTC
+            min(parameter_time(text, "as_of", call.at), call.at.timestamp()), UTC
         )
     return replace(wanted, **values)
 

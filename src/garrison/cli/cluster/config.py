@@ -8,7 +8,6 @@ from pathlib import Path
 
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import table
-from garrison.cli.time_text import utc_text
 from garrison.cluster.control.client import print_json
 from garrison.cluster.rpc.configuration import (
     CompareVersions,
@@ -21,6 +20,7 @@ from garrison.cluster.rpc.configuration import (
 from garrison.config.pushed import MAX_BYTES, SECTIONS
 from garrison.core.log import printable
 from garrison.core.rpc import Request
+from garrison.core.times import utc_text
 
 PUSH_TIMEOUT_S = 90.0
 """Every node checks the configuration before the answer."""

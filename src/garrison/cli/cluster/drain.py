@@ -9,6 +9,7 @@ import time
 from garrison.cli.target.client import CommandTarget
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.confirmation import add_yes_option, confirm
+from garrison.cli.terminal.time_options import duration_option
 from garrison.cluster.control.client import NotRunning, print_json
 from garrison.cluster.rpc.failover import DrainNode, DrainProgress, ShowDrain, UndrainNode
 from garrison.cluster.status.lost_agents import StrandedAgents
@@ -20,18 +21,6 @@ WAIT_S = 900.0
 """Default time to watch the drain, which goes on afterwards."""
 ARRIVALS_WITHIN_S = 5.0
 """Time that the command waits for the last agents to arrive once the node is empty. It names those that take longer."""
-MAX_WAIT_S = 86400.0
-
-
-def seconds(text: str) -> float:
-    """Return the option's value in seconds, from 0 to `MAX_WAIT_S`."""
-    try:
-        value = float(text)
-    except ValueError:
-        value = -1.0
-    if not 0 <= value <= MAX_WAIT_S:
-        raise argparse.ArgumentTypeError(f"'{text}' is not a number of seconds from 0 to {MAX_WAIT_S:g}")
-    return value
 
 
 def add_drain_arguments(parser: argparse.ArgumentParser) -> None:
@@ -39,10 +28,10 @@ def add_drain_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("node", metavar="NODE", help="the node to empty")
     parser.add_argument(
         "--wait",
-        type=seconds,
+        type=duration_option,
         default=WAIT_S,
-        metavar="S",
-        help=f"wait at most S seconds until the node is empty (default {WAIT_S:g}); 0: do not wait",
+        metavar="DURATION",
+        help=f"wait at most this long until the node is empty: 90, 5m (default {WAIT_S:g}s); 0: do not wait",
     )
     parser.add_argument(
         "--force",

@@ -7,11 +7,11 @@ import sys
 
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import table
-from garrison.cli.time_text import utc_text
 from garrison.cluster.audit.changes import MAX_KEPT
 from garrison.cluster.control.client import print_json
 from garrison.cluster.rpc.status import ListChanges
 from garrison.core.log import printable
+from garrison.core.times import utc_text
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

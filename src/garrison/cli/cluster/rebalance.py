@@ -6,10 +6,10 @@ import argparse
 import sys
 import time
 
-from garrison.cli.cluster.drain import seconds
 from garrison.cli.target.client import CommandTarget
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import table
+from garrison.cli.terminal.time_options import duration_option
 from garrison.cluster.control.client import NotRunning, print_json
 from garrison.cluster.rpc.failover import Rebalance, RebalancePreview, RebalanceProgress, ShowRebalance
 from garrison.core.errors import Refused
@@ -37,10 +37,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--wait",
-        type=seconds,
+        type=duration_option,
         default=WAIT_S,
-        metavar="S",
-        help=f"watch for S seconds (default {WAIT_S:g}); the moves continue afterwards",
+        metavar="DURATION",
+        help=f"watch this long: 90, 5m (default {WAIT_S:g}s); the moves continue afterwards",
     )
     parser.add_argument("--json", action="store_true", help="print JSON")
     add_target_options(parser)

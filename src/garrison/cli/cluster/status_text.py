@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from garrison.cli.terminal.output import table
-from garrison.cli.time_text import utc_text
 from garrison.cluster.admission.plan import Reason
 from garrison.cluster.roles import quorum
 from garrison.cluster.rpc.status import ClusterStatus, ShownProblem
 from garrison.cluster.status.health import NodeView
 from garrison.cluster.status.report import NodeReport
+from garrison.core.times import (
+    duration_text,
+    utc_text,
+)
 from garrison.history.segments import day_name
 
 WORDS = {0: "healthy", 1: "needs attention", 2: "cannot do its work"}
@@ -49,7 +52,7 @@ def outputs_table(nodes: Sequence[NodeView]) -> str:
             each.name,
             node.name,
             each.state,
-            _span(each.lag_s),
+            duration_text(each.lag_s),
             _bytes(each.lag_bytes),
             str(each.delivered),
             str(each.refused),
@@ -76,7 +79,7 @@ def _leadership(answer: ClusterStatus) -> str:
         parts.append(f"{up} of {len(members)} engine members up, {quorum(len(members))} needed")
     parts.append(f"{answer.agents.known} agents known")
     if (losses := view.losses).lost:
-        ago = _span(max(0.0, answer.at - losses.last_at))
+        ago = duration_text(max(0.0, answer.at - losses.last_at))
         parts.append(f"{losses.lost} of them lost their connection, the last {ago} ago")
     return ", ".join(parts)
 
@@ -101,7 +104,7 @@ def _row(node: NodeView, answer: ClusterStatus) -> list[str]:
         *(day_name(at * 1000) if at else "-" for at in (report.alerts_since, report.events_since)),
         f"{node.offset_s:+.3f}s" if node.offset_s is not None else "?",
         _lag(next((each.lag for each in view.members if each.node == node.name), None)),
-        _span(report.uptime_s),
+        duration_text(report.uptime_s),
         report.version,
         report.config_digest[:7] or "-",
     ]
@@ -124,10 +127,3 @@ def _bytes(count: int) -> str:
         if count >= size:
             return f"{count / size:.1f} {unit}"
     return f"{count} B"
-
-
-def _span(seconds: float) -> str:
-    for unit, size in (("d", 86400), ("h", 3600), ("m", 60)):
-        if seconds >= size:
-            return f"{seconds / size:.1f}{unit}"
-    return f"{seconds:.0f}s"

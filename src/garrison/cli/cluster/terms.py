@@ -6,9 +6,9 @@ import argparse
 
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import table
-from garrison.cli.time_text import utc_text
 from garrison.cluster.control.client import print_json
 from garrison.cluster.rpc.failover import ListTerms
+from garrison.core.times import utc_text
 
 REASONS = {
     "free": "the lease was free",

@@ -26,9 +26,9 @@ from garrison.cluster.control.client import print_json
 from garrison.core.errors import Refused
 from garrison.core.log import printable
 from garrison.core.rpc import Document, convert
+from garrison.core.times import time_text
 from garrison.history.rehearsal.period import DAY_S
 from garrison.history.search.messages import MAX_LINES
-from garrison.history.segments import time_text
 
 POLL_INTERVAL_S = 2.0
 OVERLAP_S = 30

@@ -16,9 +16,10 @@ from garrison.config.home import Home
 from garrison.config.model import HistoryConfig
 from garrison.config.reader import load_manager
 from garrison.core.errors import GarrisonError, Refused
+from garrison.core.times import time_text
 from garrison.history.folder_store import all_folders
 from garrison.history.import_store import import_file, importable
-from garrison.history.segments import Segment, current, time_text
+from garrison.history.segments import Segment, current
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

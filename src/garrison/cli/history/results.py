@@ -15,9 +15,9 @@ from garrison.api.http.parameters import Parameter
 from garrison.core.errors import GarrisonError, Refused
 from garrison.core.log import printable
 from garrison.core.rpc import Document
+from garrison.core.times import time_text
 from garrison.history.search.cluster_client import NodeOutcome
 from garrison.history.search.values import texts_of
-from garrison.history.segments import time_text
 
 RECORD_COLUMNS = ("time", "node", "agent", "level", "rule", "source", "text")
 

@@ -30,6 +30,7 @@ from garrison.cluster.control.client import ask, print_json
 from garrison.core.errors import CoordinationError, GarrisonError, Refused
 from garrison.core.log import printable
 from garrison.core.rpc import convert
+from garrison.core.times import time_text
 from garrison.history.search.cluster_client import ClusterSearch
 from garrison.history.search.export_client import FORMATS, export
 from garrison.history.search.lines import alert_of
@@ -44,7 +45,6 @@ from garrison.history.search.messages import (
     encode_request,
 )
 from garrison.history.search.rpc_server import REPLY_WITHIN_S, ListSearchedNodes, SearchNode, result_of
-from garrison.history.segments import time_text
 
 if TYPE_CHECKING:
     from garrison.cli.target.https_client import RemoteTarget

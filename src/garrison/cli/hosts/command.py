@@ -24,6 +24,7 @@ from garrison.cli.hosts.table_text import (
 from garrison.cli.target.client import QueryValues
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import add_json_option, print_table
+from garrison.cli.terminal.time_options import time_option
 from garrison.cluster.control.client import checked_answer, print_json
 from garrison.core.errors import Refused
 from garrison.core.rpc import Document
@@ -64,7 +65,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("-q", "--query", help="a query of the API, such as architecture=amd64")
     parser.add_argument("--rare", action="store_true", help="count the hosts of each name, rarest first")
     parser.add_argument(
-        "--as-of", dest="to", type=_time, metavar="TIME", help="the state at this time (default: now)"
+        "--as-of", dest="to", type=time_option, metavar="TIME", help="the state at this time (default: now)"
     )
     actions = parser.add_subparsers(dest="action", metavar="[COMMAND]")
     inherited: dict[str, Any] = {"epilog": EPILOG, "argument_default": argparse.SUPPRESS}
@@ -73,9 +74,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     for each in (diff, changes):
         each.add_argument("host", metavar="HOST", help="the id or name of an agent")
         each.add_argument(
-            "--from", dest="start", type=_time, metavar="TIME", help="default: the start of the history"
+            "--from", dest="start", type=time_option, metavar="TIME", help="default: the start of the history"
         )
-        each.add_argument("--to", "--as-of", type=_time, metavar="TIME", help="default: now")
+        each.add_argument("--to", "--as-of", type=time_option, metavar="TIME", help="default: now")
         each.add_argument("--kinds", metavar="LIST", help="only these, such as packages,ports,processes")
     diff.add_argument("other", nargs="?", default=None, metavar="OTHER", help="a second host")
     for each in (parser, diff, changes):
@@ -126,14 +127,6 @@ def _no_match(options: argparse.Namespace) -> str:
     if checked_answer(systems, HostItems[Document]).affected_items:
         return "No host matches."
     return f"No host matches, but no host's system is known {'for that time' if options.to else 'yet'}."
-
-
-def _time(text: str) -> str:
-    if text != "now" and not re.fullmatch(r"[0-9]+[smhdw]?|[0-9]{4}-[0-9]{2}-[0-9]{2}.*", text):
-        raise argparse.ArgumentTypeError(
-            f"{text!r} is not a time; write 2026-12-01, 2026-12-01T08:00, 7d or now"
-        )
-    return text
 
 
 def _compare(options: argparse.Namespace) -> None:

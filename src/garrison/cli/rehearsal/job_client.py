@@ -6,12 +6,10 @@ Exit status: 0 for no finding, 1 for a finding, 2 if the job cannot tell because
 from __future__ import annotations
 
 import argparse
-import re
 import signal
 import sys
 import time
 from collections.abc import Callable
-from datetime import UTC, datetime
 
 from garrison.cli.rehearsal.report_text import status_lines
 from garrison.cli.target.client import CommandTarget, LocalTarget
@@ -20,9 +18,10 @@ from garrison.cli.target.options import add_target_options
 from garrison.cli.terminal.output import print_error
 from garrison.cluster.control.client import print_json
 from garrison.core.errors import GarrisonError
+from garrison.core.times import parse_time
 from garrison.history.rehearsal.hunt import HuntResult
 from garrison.history.rehearsal.orders import JobHeader, JobRequest
-from garrison.history.rehearsal.period import DAY_S, MAX_SAMPLES, ReplayPeriod
+from garrison.history.rehearsal.period import MAX_SAMPLES, ReplayPeriod
 from garrison.history.rehearsal.rpc import JobStatus, SendRequestChunk, ShowJob, StartJob, pieces_of
 from garrison.history.rehearsal.silence import SilenceResult
 
@@ -35,15 +34,13 @@ ANSWER_WITHIN_S = 120.0
 SAMPLES = 2
 """Printed samples of each change, unless `--samples` says otherwise."""
 
-_UNITS_S = {"s": 1, "m": 60, "h": 3_600, "d": DAY_S, "w": 7 * DAY_S}
-
 
 def add_job_options(parser: argparse.ArgumentParser, since: str) -> None:
     """Add the options for the period and the output."""
     parser.add_argument(
         "--since", default=since, metavar="TIME", help=f"how long ago, or an ISO time (default: {since})"
     )
-    parser.add_argument("--until", default="0s", metavar="TIME", help="the same for the end (default: now)")
+    parser.add_argument("--until", default="now", metavar="TIME", help="the same for the end (default: now)")
     parser.add_argument("--json", action="store_true", help="print JSON")
     add_target_options(parser)
 
@@ -56,20 +53,10 @@ def add_samples_option(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def read_period(since: str, until: str = "0s") -> ReplayPeriod:
+def read_period(since: str, until: str = "now") -> ReplayPeriod:
     """Return the period between two texts such as `7d` or `2026-03-01T08:00Z`. Raises `ValueError`."""
     now = time.time()
-    return ReplayPeriod(since=_moment(since, now), until=min(now, _moment(until, now)))
-
-
-def _moment(text: str, now: float) -> float:
-    if re.fullmatch(r"[0-9]{1,9}[smhdw]", text):
-        return now - int(text[:-1]) * _UNITS_S[text[-1]]
-    try:
-        found = datetime.fromisoformat(text)
-    except ValueError:
-        raise ValueError(f"'{text}' is not a time; write 12h, 7d or 2026-03-01T08:00Z") from None
-    return (found if found.tzinfo else found.replace(tzinfo=UTC)).timestamp()
+    return ReplayPeriod(since=parse_time(since, now), until=min(now, parse_time(until, now)))
 
 
 def run_job(

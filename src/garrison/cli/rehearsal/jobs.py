@@ -10,9 +10,9 @@ import msgspec
 from garrison.cli.rehearsal.job_client import NO_ANSWER, add_samples_option, follow, print_status
 from garrison.cli.target.options import add_target_options, find_target
 from garrison.cli.terminal.output import table
-from garrison.cli.time_text import utc_text
 from garrison.cluster.control.client import print_json
 from garrison.core.errors import GarrisonError
+from garrison.core.times import utc_text
 from garrison.history.rehearsal.orders import JobId
 from garrison.history.rehearsal.rpc import ListJobs
 

@@ -6,10 +6,13 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from garrison.cli.terminal.output import table
-from garrison.cli.time_text import utc_text
+from garrison.core.times import (
+    duration_text,
+    utc_text,
+)
 from garrison.history.rehearsal.changes import ChangeSample, RehearsalResult, RuleChange
 from garrison.history.rehearsal.hunt import HuntResult
-from garrison.history.rehearsal.period import DAY_S, ReplayPeriod, SampleEvent
+from garrison.history.rehearsal.period import ReplayPeriod, SampleEvent
 from garrison.history.rehearsal.rpc import JobStatus
 from garrison.history.rehearsal.silence import SilenceResult
 
@@ -138,8 +141,8 @@ def _silence_lines(result: SilenceResult, period: ReplayPeriod) -> Iterator[str]
                 each.kind,
                 f"{each.agent_id} {each.agent_name} {each.location}".strip(),
                 utc_text(each.last_at),
-                _span(period.until - each.last_at),
-                _span(each.usual_pause_s),
+                duration_text(period.until - each.last_at),
+                duration_text(each.usual_pause_s),
             ]
             for each in result.sources
         )
@@ -163,13 +166,6 @@ def _silence_lines(result: SilenceResult, period: ReplayPeriod) -> Iterator[str]
             yield f"  {_listed(each.rules)}: no decoder gives the field '{each.field}' that rule {each.cause} needs"
         else:
             yield f"  {_listed(each.rules)}: parent {each.cause} never matched ({each.description})"
-
-
-def _span(seconds: float) -> str:
-    size, unit = next(
-        (each for each in ((DAY_S, "d"), (3_600, "h"), (60, "min")) if seconds >= 2 * each[0]), (1, "s")
-    )
-    return f"{seconds / size:.0f} {unit}"
 
 
 def _listed(items: Sequence[object]) -> str:

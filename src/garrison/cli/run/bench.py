@@ -38,6 +38,7 @@ from garrison.bench.scenarios import (
     throughput,
 )
 from garrison.cli.subcommand import Subcommand, add_subcommands
+from garrison.cli.terminal.time_options import duration_option
 from garrison.core.errors import GarrisonError, Refused, error_text
 
 
@@ -194,7 +195,7 @@ def _add_load(parser: argparse.ArgumentParser, scenario: Scenario) -> None:
         help="number of them (default: %(default)s)",
     )
     load.add_argument(
-        "--seconds", type=float, default=scenario.seconds, metavar="S",
+        "--seconds", type=duration_option, default=scenario.seconds, metavar="S",
         help="duration of the measurement, or of each rate (default: %(default)g)",
     )  # fmt: skip
     load.add_argument(
@@ -216,7 +217,7 @@ def _add_load(parser: argparse.ArgumentParser, scenario: Scenario) -> None:
     )  # fmt: skip
     load.add_argument(
         "--keepalive",
-        type=float,
+        type=duration_option,
         default=10.0,
         metavar="S",
         help="seconds between keepalives of an agent (default: %(default)g)",
@@ -244,7 +245,7 @@ def _add_load(parser: argparse.ArgumentParser, scenario: Scenario) -> None:
     )
     load.add_argument(
         "--retry-interval",
-        type=float,
+        type=duration_option,
         default=1.0,
         metavar="S",
         help="seconds between failed attempts (default: %(default)g)",

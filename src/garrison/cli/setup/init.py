@@ -20,6 +20,7 @@ from garrison.cli.backup.import_home import print_closed_ports, print_not_import
 from garrison.cli.backup.restore import print_report
 from garrison.cli.backup.take_over import PASSWORD, take_over
 from garrison.cli.setup.launchers import AGENT_TOOLS, NODE_TOOLS, write_launchers
+from garrison.cli.terminal.time_options import duration_option
 from garrison.cluster.control.client import NotRunning
 from garrison.cluster.network.host_addresses import outward_address
 from garrison.config import template
@@ -171,14 +172,16 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     agent.add_argument(
         "--retry-interval",
+        type=duration_option,
         default="10",
-        metavar="SECONDS",
+        metavar="DURATION",
         help="time between attempts (default: %(default)s)",
     )
     agent.add_argument(
         "--notify-time",
+        type=duration_option,
         default="20",
-        metavar="SECONDS",
+        metavar="DURATION",
         help="time between keepalives (default: %(default)s)",
     )
     agent.add_argument("--force", action="store_true", help="overwrite an existing configuration")
@@ -359,8 +362,8 @@ def _agent_text(arguments: argparse.Namespace) -> str:
             manager_ca=arguments.manager_ca,
             local_ip=arguments.local_ip,
             max_retries=arguments.max_retries,
-            retry_interval_s=arguments.retry_interval,
-            notify_time_s=arguments.notify_time,
+            retry_interval_s=str(arguments.retry_interval),
+            notify_time_s=str(arguments.notify_time),
             profile=detect_profile(),
             scans=not (arguments.log or arguments.no_log) if arguments.scan is None else arguments.scan,
         )

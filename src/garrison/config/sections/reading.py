@@ -19,13 +19,14 @@ from garrison.config.settings import without_secrets
 from garrison.config.xml import XmlElement
 from garrison.core.errors import Diagnostic
 from garrison.core.log import printable
+from garrison.core.times import parse_duration
 
 T = TypeVar("T")
 
 MAX_RULE_LEVEL = 16
 
-_INTERVAL = re.compile(r"([0-9]{1,9})([smhdw]?)")
-_SECONDS = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
+_INTERVAL = re.compile(r"[0-9]{1,9}[smhdw]?")
+"""Options take whole numbers only, as in 4.x."""
 _SIZE = re.compile(r"([0-9]{1,12})([KMGkmg]?)[Bb]?")
 _BYTES = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30}
 _SHOWN_CHARS = 60
@@ -207,8 +208,7 @@ class Section:
         element = self.last(name)
         if element is None:
             return default
-        match = _INTERVAL.fullmatch(element.text)
-        if match is None or (seconds := int(match[1]) * _SECONDS[match[2]]) < min_s:
+        if not _INTERVAL.fullmatch(element.text) or (seconds := int(parse_duration(element.text))) < min_s:
             minimum = f", at least {min_s} s" if min_s else ""
             self.wrong(element, f"a time such as 30, 30s, 10m, 1h, 2d or 1w{minimum}")
             return default

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from garrison.coordination.dispatcher import gather_answers
 from garrison.coordination.identity.node_info import NodeInfo
 from garrison.core.errors import CoordinationError, Refused
+from garrison.core.times import time_text
 from garrison.history.search import merge
 from garrison.history.search.hints import doubtful_fields, field_hint, probe_for, text_hints
 from garrison.history.search.merge import MergedAlert
@@ -25,7 +26,6 @@ from garrison.history.search.messages import (
     SearchRequest,
     SearchResult,
 )
-from garrison.history.segments import time_text
 
 MAX_ROUNDS = 6
 """Requests for lines that did not fit into the first answers."""
