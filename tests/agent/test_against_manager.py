@@ -142,7 +142,9 @@ def test_a_recorded_session_reads_as_the_protocol_says(tmp_path: Path) -> None:
                 version="v4.14.7", wants_receipts=True, wants_heartbeats=True
             )
             events = [
-                event_line.decode_event(message) for message in from_agent if not control.is_control(message)
+                event_line.WireEvent(*event_line.decode_event(message))
+                for message in from_agent
+                if not control.is_control(message)
             ]
             assert events[0] == event_line.WireEvent(
                 "1", b"wazuh-agent", b"ossec: Agent started: 'web01->any'."

@@ -81,7 +81,7 @@ class HostLab:
     def send(self, agent: int, *messages: bytes, at: datetime | None = None) -> BatchOutcome:
         """Apply messages in the form `QUEUE:LOCATION:TEXT`."""
         return self.apply(
-            at, messages=[(agent, each.queue, each.text) for each in map(decode_event, messages)]
+            at, messages=[(agent, queue, text) for queue, _, text in map(decode_event, messages)]
         )
 
     def put(self, agent: int, table: HostTable, at: datetime | None = None, **cells: Any) -> None:

@@ -98,8 +98,10 @@ def test_a_recorded_finding_outlives_later_scans(lab: HostLab) -> None:
 def test_the_analysis_counts_no_valid_message_as_undecoded() -> None:
     analyzer = Analyzer(full_program(), host_name=b"manager")
     old = line("d:syscollector", type="program_end", ID=1)
-    for event in map(decode_event, [*recorded("fim-restart"), *recorded("inventory-samples"), old]):
-        analyzer.analyze(Arrival(event.queue, b"[001] (web) any->" + event.location, event.text, 0.0))
+    for queue, location, text in map(
+        decode_event, [*recorded("fim-restart"), *recorded("inventory-samples"), old]
+    ):
+        analyzer.analyze(Arrival(queue, b"[001] (web) any->" + location, text, 0.0))
     assert analyzer.state.modules.refusal == ""
 
 

@@ -127,7 +127,8 @@ def test_refusals_of_agents_and_of_this_host_count_as_missed(tmp_path: Path) -> 
     async def play() -> None:
         clock = FakeClock()
         work = responding(Played(), clock, tmp_path)
-        work.note_refusal("001", decode_event(encode_refusal("it's\nodd", "its program is missing")).text)
+        _, _, text = decode_event(encode_refusal("it's\nodd", "its program is missing"))
+        work.note_refusal("001", text)
         work.note_refusal("001", b"another line")
         assert work.missed == 1
         work.take(order("000"))

@@ -116,7 +116,7 @@ def test_events_come_back(location: bytes, text: bytes) -> None:
 def test_escaped_locations_keep_their_limit(piece: bytes, times: int) -> None:
     escaped = event_line.escape_location(piece * times)
     assert len(escaped) <= event_line.MAX_LOCATION_BYTES
-    assert event_line.decode_event(b"1:" + escaped + b":text").text == b"text"
+    assert event_line.decode_event(b"1:" + escaped + b":text")[2] == b"text"
 
 
 PATHS = st.from_regex(r"[A-Za-z0-9_]{1,8}(/[A-Za-z0-9_]{1,8}){0,2}", fullmatch=True)

@@ -248,7 +248,7 @@ def test_locations(case: dict[str, Any]) -> None:
 @pytest.mark.parametrize("case", cases("location-escape", "queue"))
 def test_the_form_inside_the_manager(case: dict[str, Any]) -> None:
     agent = case["agent"]
-    event = event_line.decode_event(case["message_from_agent"].encode())
+    event = event_line.WireEvent(*event_line.decode_event(case["message_from_agent"].encode()))
     place = event_line.internal_location(agent["id"], agent["name"], agent["registered_ip"], event.location)
     datagram = event_line.encode_internal(event.queue, place, event.text)
     assert datagram == case["queue_datagram"].encode()
@@ -385,7 +385,7 @@ def read_message(
         )
         assert decode(opened.message) is not None
     elif event["dir"] == "agent->manager" and opened.message[1:2] == b":":
-        read = event_line.decode_event(opened.message)
+        read = event_line.WireEvent(*event_line.decode_event(opened.message))
         assert event_line.encode_event(read) == opened.message
     return 1
 

@@ -39,7 +39,6 @@ _NO_EVENT: Final = Event(
 )
 
 _QUOTE: Final = b'"'
-_DIGITS: Final = [b"%03d" % number for number in range(1_000)]
 
 _dumps: Final = orjson.dumps
 
@@ -50,7 +49,6 @@ class AlertLines:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._at, self._start = -1.0, b""
-        self._time = (b"", b"")
         self._rules: dict[RuleInfo, tuple[bytes, bytes, bytes | None]] = {}
         self._agents: dict[tuple[bytes, bytes, bytes, str | None, Labels | None], bytes] = {}
         self._decoders: dict[int, tuple[DecoderInfo | None, bytes]] = {}
@@ -153,11 +151,7 @@ class AlertLines:
     def _timestamp(self, at: float) -> bytes:
         """Return the start of a line. The events of one batch have the same time."""
         if at != self._at:
-            if int(at) != int(self._at):
-                text = record.local_time(int(at)).encode()
-                self._time = b'{"timestamp":"' + text[:20], text[23:] + b'"'
-            begin, end = self._time
-            self._at, self._start = at, begin + _DIGITS[record.milliseconds(at)] + end
+            self._at, self._start = at, b'{"timestamp":"' + record.local_time(at).encode() + _QUOTE
         return self._start
 
     def _rule(self, rule_info: RuleInfo) -> tuple[bytes, bytes, bytes | None]:

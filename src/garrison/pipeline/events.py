@@ -237,7 +237,7 @@ class EventPipeline:
             if not is_further:
                 first = verdict
             try:
-                if self._orders is not None and verdict.is_recorded:
+                if self._orders is not None:
                     self._orders.consider(verdict, line, first if is_further else None)
                 if line is not None and self._on_alert is not None:
                     self._on_alert(verdict.level, line)

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 
 from garrison.analysis.memory_store import MemoryStore
@@ -21,7 +22,7 @@ from garrison.config.model import ManagerConfig
 from garrison.core.clock import Clock
 from garrison.core.errors import RuleError, StoreError
 from garrison.core.log import ProgramAdapter
-from garrison.core.tasks import Stop, every
+from garrison.core.tasks import Stop, Wakeup, every
 from garrison.hosts.previous_state import StoredStates
 from garrison.hosts.schema import store_path
 from garrison.pipeline.gaps import cut_problems, left_out_problems, output_problems, response_problems
@@ -35,16 +36,40 @@ LOG_CUTS_EVERY_S = 60.0
 """The log names the senders that lost memory at most this often."""
 
 
-class RulesetReloader:
+class FollowedRuleset(ABC):
+    """A ruleset that is loaded again when its files change, with the last `config` that worked."""
+
+    def __init__(self, config: ManagerConfig) -> None:
+        self.config = config
+        self._changed = Wakeup()
+
+    def files_changed(self) -> None:
+        """Make `follow` load the ruleset again."""
+        self._changed.set()
+
+    async def follow(self, stop: Stop) -> None:
+        """Load the ruleset each time its files change, until `stop`."""
+        while await self._changed.wait(stop):
+            try:
+                await self.reload(self.config)
+            except Exception:
+                self._changed.set()  # the new files are not loaded yet
+                raise
+
+    @abstractmethod
+    async def reload(self, config: ManagerConfig) -> bool:
+        """Load the ruleset; return True when it is in use."""
+
+
+class RulesetReloader(FollowedRuleset):
     """The analyzer of one node. `swap` gets each new one."""
 
     def __init__(self, home: Home, config: ManagerConfig, host_name: str) -> None:
-        self._config = config
+        super().__init__(config)
         self._host_name = host_name.encode()
         self._ruleset = RulesetStore(home.root, home.queue / LAST_GOOD)
         self._memory = MemoryStore(home.queue)
         self._turn = asyncio.Lock()
-        self._wake = asyncio.Event()
         self._memory_fault = ""
         self.program = self._ruleset.first(config)
         state = new_state(self.program, _memory_bytes(config))
@@ -99,21 +124,6 @@ class RulesetReloader:
 
     # -- reloading
 
-    def files_changed(self) -> None:
-        """Makes `follow` load the ruleset again."""
-        self._wake.set()
-
-    async def follow(self, stop: Stop) -> None:
-        """Loads the ruleset each time its files change."""
-        while not stop.is_set():
-            await self._wake.wait()
-            self._wake.clear()
-            try:
-                await self.reload(self._config)
-            except Exception:
-                self._wake.set()  # the new files are not loaded yet
-                raise
-
     async def reload(self, config: ManagerConfig) -> bool:
         """Loads the ruleset. False when it is broken: the old one then stays in use.
 
@@ -126,7 +136,7 @@ class RulesetReloader:
                 log.error("The ruleset on disk is not used; the one that was loaded before stays in use")
                 self._check_ruleset(config)
                 return False
-            self._config = config
+            self.config = config
             state = transferred(self.analyzer.state, self.program, program, _memory_bytes(config))
             self.program = program
             self.analyzer = self._made(program, state)

@@ -157,7 +157,7 @@ FromManager = (
 
 def is_control(message: bytes) -> bool:
     """True for a control message, False for an event or a file chunk."""
-    return message[:3] == PREFIX
+    return message.startswith(PREFIX)
 
 
 def decode_from_agent(message: bytes) -> FromAgent:

@@ -43,13 +43,11 @@ def unescape_location(escaped: bytes) -> bytes:
     return _ESCAPED.sub(rb"\1", escaped)
 
 
-def decode_event(message: bytes) -> WireEvent:
-    """The event of a message. Raises `PeerError` when its queue or the end of its location is missing."""
-    return WireEvent(*split_event(message))
+def decode_event(message: bytes) -> tuple[str, bytes, bytes]:
+    """Return the members of a `WireEvent` as a plain tuple, which is faster.
 
-
-def split_event(message: bytes) -> tuple[str, bytes, bytes]:
-    """As `decode_event`, as a plain tuple, which is faster."""
+    Raises `PeerError` when the queue or the end of the location is missing.
+    """
     if len(message) < 4 or message[1] != ord(":"):
         raise PeerError("event without a queue")
     queue = chr(message[0])

@@ -325,6 +325,14 @@ def test_a_long_read_is_worked_off_in_steps_and_in_order() -> None:
     assert seen == lines and steps == 3 and not session.has_backlog and session.held_bytes == 0
 
 
+def test_a_closed_session_is_not_charged_for_its_last_step_again() -> None:
+    session, wire = live()
+    session.receive(wire(b"1:a:line"), 0, 0)
+    session.receive(b"\xff" * 4, 0, 0)
+    assert session.closed and session.process_backlog(0, 0) == []
+    assert (session.step_messages, session.step_bytes) == (0, 0)
+
+
 def test_messages_that_inflate_end_a_step_early() -> None:
     session, wire = live()
     big = b"1:a:" + b"x" * 65_000

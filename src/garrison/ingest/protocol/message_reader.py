@@ -27,7 +27,7 @@ from garrison.ingest.protocol.effects import (
 from garrison.registry.model import Agent
 from garrison.wire import control, receipts
 from garrison.wire.enroll_line import HIGHER_VERSION
-from garrison.wire.event_line import split_event
+from garrison.wire.event_line import decode_event
 from garrison.wire.keepalive import Keepalive
 from garrison.wire.names import compare_versions
 from garrison.wire.receipts import Agreement
@@ -52,7 +52,7 @@ class Rules:
 def read_event(agent: Agent, number: bytes, message: bytes, at: float) -> AgentEvent | None:
     """The event of a message whose `number`, if any, is removed; None for other messages."""
     try:
-        queue, location, text = split_event(message)
+        queue, location, text = decode_event(message)
     except PeerError:
         return None
     if location.startswith(b"keepalive"):
@@ -64,7 +64,7 @@ def read_event(agent: Agent, number: bytes, message: bytes, at: float) -> AgentE
 
 def _is_event(message: bytes) -> bool:
     try:
-        split_event(message)
+        decode_event(message)
     except PeerError:
         return False
     return True
@@ -108,7 +108,7 @@ class MessageReader:
 
     def read(self, agent: Agent, message: bytes, at: float, *, is_greeted: bool) -> list[Effect]:
         """The effects of a message; empty for an event, which `take_events` returns."""
-        if message.startswith(control.PREFIX):
+        if control.is_control(message):
             self._since = self._since or int(at)
             return self.take_events() + self._read_control(agent, message, is_greeted=is_greeted)
         number = b""

@@ -138,7 +138,7 @@ class ChannelSession:
         """The envelopes that wait for `bound`, without the agent's hello."""
         assert self._held is not None
         envelope, opened = self._held
-        is_control = opened is not None and opened.message.startswith(control.PREFIX)
+        is_control = opened is not None and control.is_control(opened.message)
         return self.backlog() if is_control else [envelope, *self.backlog()]
 
     @property
@@ -162,7 +162,8 @@ class ChannelSession:
             return error.frames
 
     def process_backlog(self, now: float, at: float) -> list[Effect]:
-        """Processes the next step of the backlog."""
+        """Processes the next step of the backlog. A closed or waiting session makes an empty step."""
+        self.step_messages = self.step_bytes = 0
         return [] if self.closed or self.is_waiting else self._process(now, at)
 
     def take(self, envelopes: list[bytes], now: float, at: float, *, later: bool = False) -> list[Effect]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -10,14 +9,18 @@ from dataclasses import replace
 from garrison.config.model import ManagerConfig
 from garrison.core.clock import Clock
 from garrison.core.tasks import Stop
+from garrison.pipeline.ruleset_reloader import FollowedRuleset
 from garrison.processes.control_link import ControlLink, ProcessUnavailable
 from garrison.processes.messages import AnalyzerFigures, Reload, Reloaded
 
 log = logging.getLogger(__name__)
 
 
-class AnalyzerRuleset:
-    """`link` returns the link to the current analyzer, and `figures` returns its last figures."""
+class AnalyzerRuleset(FollowedRuleset):
+    """`link` returns the link to the current analyzer, and `figures` returns its last figures.
+
+    The next analyzer starts with `config`.
+    """
 
     def __init__(
         self,
@@ -25,11 +28,9 @@ class AnalyzerRuleset:
         link: Callable[[], ControlLink | None],
         figures: Callable[[], AnalyzerFigures],
     ) -> None:
+        super().__init__(without_key(config))
         self._link = link
         self._figures = figures
-        self._wake = asyncio.Event()
-        self.config = without_key(config)
-        """The configuration with which the next analyzer starts."""
 
     @property
     def rules(self) -> int:
@@ -58,17 +59,6 @@ class AnalyzerRuleset:
     def problems(self, at: float) -> tuple[str, ...]:
         """See `RulesetReloader`. The analyzer has its own time."""
         return self._figures().problems
-
-    def files_changed(self) -> None:
-        """Makes `follow` load the ruleset again."""
-        self._wake.set()
-
-    async def follow(self, stop: Stop) -> None:
-        """Loads the ruleset each time its files change."""
-        while not stop.is_set():
-            await self._wake.wait()
-            self._wake.clear()
-            await self.reload(self.config)
 
     async def reload(self, config: ManagerConfig) -> bool:
         """True when the analyzer uses the new ruleset. An analyzer that is away loads it when it starts."""
