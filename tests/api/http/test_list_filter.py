@@ -10,6 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from garrison.api.http.errors import translated
+from garrison.api.http.listing import ListOptions, ListShape, matching
 from garrison.core.errors import Refused
 from garrison.query import list_filter
 from garrison.query.checks import FieldKind
@@ -139,7 +140,11 @@ def test_array_lists(text: str, wanted: bool) -> None:
         ("id<=4", True, 1409),
         ("name==x", True, 1409),
         ("name!~x", True, 1409),
+        ("id=>4", True, 1409),
+        ("id<>4", True, 1409),
+        ("name=~x", True, 1409),
         ("id>=4", False, 1407),
+        ("name==x", False, 1407),
         ("name=x AND id=4", True, 1407),
         ("name=x or id=4", False, 1407),
         ("lastKeepAlive<soon", True, 1412),
@@ -157,6 +162,21 @@ def test_errors(text: str, is_database: bool, code: int) -> None:
 names = st.sampled_from(sorted(FIELDS))
 values = st.text("abcXYZ 0123456789.-_'\"%$", min_size=1, max_size=8)
 leaves = st.builds(Clause, field=names, op=st.sampled_from(["=", "!=", "~"]), value=values)
+
+
+@given(
+    st.sets(st.integers(0, 6)),
+    st.sampled_from(["=", "!=", "<", ">", "~"]),
+    st.sampled_from(["0", "3", "2.5", "9"]),
+)
+def test_the_shortcut_for_ordered_ids_agrees_with_the_evaluator(ids: set[int], op: str, value: str) -> None:
+    items, text = [{"id": f"{number:03}"} for number in sorted(ids)], f"id{op}{value}"
+    shape: ListShape[dict[str, Any]] = ListShape(
+        fields=FIELDS, read=dict.get, build=dict, ident="id", is_database=True
+    )
+    assert list(matching(items, ListOptions(q=text), shape, AT)) == [
+        item for item in items if asked(text, item)
+    ]
 
 
 def _groups(inner: st.SearchStrategy[Condition]) -> st.SearchStrategy[Condition]:

@@ -213,7 +213,11 @@ def _rows_by_number(items: Sequence[T], node: Condition, shape: ListShape[T]) ->
     if not shape.is_database or not isinstance(node, Clause) or node.field != shape.ident:
         return None
     wanted = number_of(node.value)
-    if wanted is None or node.op == "~" or shape.fields[node.field] is not FieldKind.NUMBER:
+    if (
+        wanted is None
+        or node.op not in ("=", "!=", "<", ">")
+        or shape.fields[node.field] is not FieldKind.NUMBER
+    ):
         return None
 
     def number(item: T) -> float:
