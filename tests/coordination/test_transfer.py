@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+from hashlib import sha256
 
 import pytest
 
-from garrison.coordination.transfer import Chunk, Move, Transfer, Transfers
+from garrison.coordination.transfer import Chunk, Move, Transfer, Transfers, TransferStore
 from garrison.coordination.transfer_window import TransferWindow
 from garrison.core.clock import SystemClock
-from garrison.core.errors import ClusterUnavailable, CoordinationError, NodeUnavailable
+from garrison.core.errors import ClusterUnavailable, CoordinationError, NodeUnavailable, Refused
 
 DATA = bytes(range(256)) * 4000
 
@@ -27,7 +28,10 @@ class SkippingClock(SystemClock):
 
 
 def read(transfers: Transfers, move: Move) -> bytes:
-    return asyncio.run(transfers.read(Transfer(name="data", peer="n2", move=move, max_bytes=len(DATA))))
+    transfer = Transfer(
+        name="data", peer="n2", move=move, max_bytes=len(DATA), sha256=sha256(DATA).hexdigest()
+    )
+    return asyncio.run(transfers.read(transfer))
 
 
 @pytest.mark.parametrize("bytes_per_s", [32_000, 250_000, 5_000_000])
@@ -91,3 +95,39 @@ def test_the_status_counts_the_failing_transfers_that_it_does_not_name() -> None
                 raise ClusterUnavailable("cut")
     problems = transfers.problems({})
     assert len(problems) == 6 and problems[-1].startswith("3 more transfers keep failing")
+
+
+def test_a_changed_byte_fails_the_transfer() -> None:
+    async def move(offset: int, length: int, timeout_s: float) -> Chunk:
+        return Chunk((DATA[:-1] + b"?")[offset : offset + length], len(DATA))
+
+    with pytest.raises(CoordinationError, match="the transfer of data has a wrong checksum"):
+        read(Transfers(SkippingClock()), move)
+
+
+def test_a_slow_upload_with_repeated_chunks_arrives_and_expires_only_when_idle() -> None:
+    clock, name = SkippingClock(), sha256(b"abc").hexdigest()[:16]
+    store = TransferStore("The upload", clock, max_items=2, max_bytes=3, idle_s=10)
+    for offset, chunk in ((0, b"a"), (1, b"b"), (0, b"a")):
+        store.write(name, offset, chunk)
+        clock.at_s += 9
+    with pytest.raises(Refused, match="incomplete"):
+        asyncio.run(store.uploaded(name))
+    for offset, chunk in ((3, b""), (2, b"cd")):
+        with pytest.raises(Refused, match=f"does not continue at byte {offset}, or exceeds 3 bytes"):
+            store.write(name, offset, chunk)
+    store.write(name, 2, b"c")
+    assert asyncio.run(store.uploaded(name)) == b"abc"
+    clock.at_s += 10
+    with pytest.raises(Refused, match="paused for too long"):
+        store.read(name, 0, 1)
+
+
+def test_a_full_store_drops_finished_data_before_that_of_a_slow_reader() -> None:
+    store = TransferStore("The export", SkippingClock(), max_items=2, max_bytes=9, idle_s=10)
+    slow, fast = store.offer(b"slow"), store.offer(b"fast")
+    assert store.read(fast, 0, 9) == b"fast"
+    store.offer(b"next")
+    assert store.read(slow, 1, 2) == b"lo"
+    with pytest.raises(Refused, match="too many began at once"):
+        store.read(fast, 0, 9)

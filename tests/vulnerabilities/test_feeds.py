@@ -6,6 +6,7 @@ import io
 import json
 import lzma
 import tarfile
+from datetime import UTC, datetime, timedelta
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
@@ -431,3 +432,17 @@ def test_a_notice_without_a_cve_for_its_release_is_named(tmp_path: Path) -> None
         tmp_path, {"debian/a.json": tracker(curl={A: ""}), "ubuntu/a.json": notice}, warnings=(warned := [])
     )
     assert "ubuntu: 1 entries are not used, because they name no CVE: USN-1-2" in warned
+
+
+def test_an_idle_upload_expires_and_its_next_chunk_is_refused(tmp_path: Path) -> None:
+    folder, name = folder_store.VulnerabilityFolder(tmp_path), "0" * 16
+    folder.append(name, b"ab", 0)
+    written_at = datetime.fromtimestamp(folder.upload(name).stat().st_mtime, UTC)
+    folder.expire_uploads(written_at + timedelta(minutes=59))
+    folder.append(name, b"c", 2)
+    folder.append(name, b"d")  # from a tool of 0.3.0
+    assert folder.upload(name).read_bytes() == b"abcd"
+    folder.expire_uploads(written_at + timedelta(hours=2))
+    with pytest.raises(FeedError, match="paused for too long"):
+        folder.append(name, b"e", 4)
+    assert not folder.upload(name).exists()

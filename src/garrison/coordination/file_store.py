@@ -20,6 +20,7 @@ from garrison.coordination.transfer import ENGINE, Transfer
 from garrison.core.errors import CoordinationError
 from garrison.core.rpc import encode
 
+_EMPTY_DIGEST = hashlib.sha256().hexdigest()
 _DIGEST = re.compile(r"[0-9a-f]{64}")
 
 
@@ -104,17 +105,16 @@ class EngineFiles:
             chunk_bytes = description.options.max_chunk_size if description.options else 0
             if not chunk_bytes or chunk_bytes < 0 or not str(description.nuid).isalnum():
                 raise CoordinationError(f"the file {digest} has a damaged description")
+            if not size and digest == _EMPTY_DIGEST:
+                return b""
             subject = self._chunks(str(description.nuid))
             reader = ObjectReader(self._connection, self._stream, subject, size, chunk_bytes)
+            transfer = self._transfer(digest, reader, size, chunk_bytes)
+            transfer.sha256 = digest
             try:
-                content = (
-                    await transfers.read(self._transfer(digest, reader, size, chunk_bytes)) if size else b""
-                )
+                return await transfers.read(transfer)
             finally:
                 await reader.close()
-            if hashlib.sha256(content).hexdigest() != digest:
-                raise CoordinationError(f"the file {digest} has another content")
-        return content
 
     def _transfer(
         self, digest: str, side: ObjectReader | ObjectWriter, size: int, chunk_bytes: int

@@ -1,12 +1,14 @@
-"""Moves large data between nodes in chunks: the one loop for shared files, feeds, host states, history and job reports.
+"""Moves large data between nodes in chunks: the one loop for shared files, feeds, host states, history, exports and jobs.
 
 A transfer has no deadline. It keeps several requests in flight (see `transfer_window`), continues at the same byte after
-an interruption, and ends only when it makes no progress. The node's status names it meanwhile.
+an interruption, and ends only when it makes no progress. The node's status names it meanwhile. The loop checks the size
+and the checksum. `TransferStore` is the other side for data in memory, and drops data that nobody asks for.
 """
 
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import logging
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
@@ -16,9 +18,15 @@ from typing import NamedTuple
 
 from garrison.coordination.transfer_window import MAX_CHUNK_BYTES, TransferWindow
 from garrison.core.clock import Clock
-from garrison.core.errors import ClusterUnavailable, CoordinationError, GarrisonError, NodeUnavailable
+from garrison.core.errors import (
+    ClusterUnavailable,
+    CoordinationError,
+    GarrisonError,
+    NodeUnavailable,
+    Refused,
+)
 from garrison.core.log import printable
-from garrison.core.tasks import start
+from garrison.core.tasks import Stop, pause, start
 
 log = logging.getLogger(__name__)
 
@@ -75,7 +83,10 @@ class Transfer:
     max_chunk_bytes: int = MAX_CHUNK_BYTES
     prepare: Callable[[int], Awaitable[None]] | None = None
     """Runs with the offset before the first request, and after each interruption."""
+    sha256: str = ""
+    """The checksum of the whole data in hex, set before the first chunk returns. A node of 0.3.0 may tell none."""
     offset: int = 0
+    hasher: hashlib._Hash = field(default_factory=hashlib.sha256, init=False)
 
 
 @dataclass(slots=True)
@@ -119,12 +130,15 @@ class Transfers:
         """Move all chunks, and pass them to `take` in order.
 
         Raises the errors of `move`: `ClusterUnavailable` and `NodeUnavailable` before the first byte or after a long
-        time without progress, all others at once. `CoordinationError` for chunks that do not fit the size.
+        time without progress, all others at once. `CoordinationError` for chunks that do not fit the size,
+        and for a wrong checksum; the caller then drops what it has taken.
         """
         self._running[id(transfer)] = transfer, self._clock.monotonic()
         try:
             with self.noting_failures(transfer.name):
                 await self._move_all(transfer, take)
+                if transfer.sha256 and transfer.sha256 != transfer.hasher.hexdigest():
+                    raise CoordinationError(f"the transfer of {transfer.name} has a wrong checksum")
         finally:
             del self._running[id(transfer)]
 
@@ -165,6 +179,8 @@ class Transfers:
                     )
                 if take is not None:
                     await take(data)
+                if transfer.sha256:
+                    transfer.hasher.update(data)
                 transfer.offset, transfer.size_bytes = transfer.offset + len(data), size_bytes
                 self._failures.pop(transfer.name, None)
                 max_ahead = MAX_AHEAD if len(data) == length else 1
@@ -259,6 +275,84 @@ class Transfers:
             if failure.last_at - failure.since >= FAILING_AFTER_S
         ]
         return _first_few(texts, "more transfers keep failing: check the network and the other nodes")
+
+
+@dataclass(slots=True)
+class _Stored:
+    data: bytearray
+    used_at: float = 0.0
+    is_done: bool = False
+
+
+class TransferStore:
+    """Data in memory that peers upload or read in chunks. Its name is its SHA-256 in hex, or the start of that.
+
+    Data expires after `idle_s` without a request. Beyond `max_items`, the store drops finished data first, then the
+    data with the oldest request. A later request for it raises `Refused`. `subject` begins such reasons.
+    """
+
+    def __init__(self, subject: str, clock: Clock, *, max_items: int, max_bytes: int, idle_s: float) -> None:
+        self._subject = subject
+        self._clock = clock
+        self._max_items = max_items
+        self._max_bytes = max_bytes
+        self._idle_s = idle_s
+        self._items: dict[str, _Stored] = {}
+
+    async def run(self, stop: Stop) -> None:
+        """Free the memory of expired data, until `stop`."""
+        while await pause(self._clock, self._idle_s, stop):
+            self._expire()
+
+    def offer(self, data: bytes) -> str:
+        """Keep data for `read`, and return its name."""
+        name = hashlib.sha256(data).hexdigest()
+        self.write(name, 0, data)
+        return name
+
+    def read(self, name: str, offset: int, length: int) -> bytes:
+        """Return a chunk of offered data."""
+        stored = self._use(name)
+        stored.is_done |= offset + length >= len(stored.data)
+        return bytes(stored.data[offset : offset + length])
+
+    def write(self, name: str, offset: int, chunk: bytes) -> None:
+        """Add a chunk to an upload, which begins at offset 0. A repeated chunk changes nothing."""
+        if offset == 0:
+            self._begin(name)
+        data, end = self._use(name).data, offset + len(chunk)
+        if offset > len(data) or end > self._max_bytes:
+            raise Refused(
+                f"{self._subject} does not continue at byte {offset:,}, or exceeds {self._max_bytes:,} bytes",
+                1000,
+            )
+        data[offset:end] = chunk
+
+    async def uploaded(self, name: str) -> bytes:
+        """Return a finished upload. Raises `Refused` when its checksum does not fit its name."""
+        stored = self._use(name)
+        data, stored.is_done = bytes(stored.data), True
+        if not (await asyncio.to_thread(hashlib.sha256, data)).hexdigest().startswith(name):
+            raise Refused(f"{self._subject} is incomplete or has a wrong checksum: try again", 1000)
+        return data
+
+    def _begin(self, name: str) -> None:
+        self._expire()
+        items = self._items
+        if name not in items and len(items) >= self._max_items:
+            del items[min(items, key=lambda other: (not items[other].is_done, items[other].used_at))]
+        items[name] = _Stored(items[name].data if name in items else bytearray(), self._clock.monotonic())
+
+    def _use(self, name: str) -> _Stored:
+        self._expire()
+        if name not in self._items:
+            raise Refused(f"{self._subject} paused for too long, or too many began at once: try again", 1000)
+        self._items[name].used_at = self._clock.monotonic()
+        return self._items[name]
+
+    def _expire(self) -> None:
+        since = self._clock.monotonic() - self._idle_s
+        self._items = {name: stored for name, stored in self._items.items() if stored.used_at > since}
 
 
 def _first_few(texts: list[str], about_rest: str) -> list[str]:

@@ -62,6 +62,10 @@ class Via(Flag):
     """From a tool to its node, which passes it on to the master."""
 
 
+Sha256 = Annotated[str, Meta(pattern=r"\A(?:[0-9a-f]{64})?\Z")]
+"""The checksum of large data in hex. It is empty from a node of 0.3.0."""
+
+
 class Request(Struct, Generic[A_co], frozen=True):
     """A question whose answer has the type in brackets."""
 

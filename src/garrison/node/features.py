@@ -65,7 +65,7 @@ class Features:
         )
         self.history = HistoryKeeper(home.logs, config.history, clock, self.outputs.undelivered)
         self.history_copies = HistoryCopies(data.link, home.logs, config.history, clock)
-        self.alert_search = AlertSearch(data.link, home.logs, self._searched_nodes)
+        self.alert_search = AlertSearch(data.link, home.logs, clock, self._searched_nodes)
         self.jobs = NodeJobs(self._prepare_job, clock)
         self.logtest = self._make_logtest()
         cluster_jobs = ClusterJobs(

@@ -50,7 +50,7 @@ class VulnerabilityCommands:
     @handler
     async def _piece(self, request: SendFeedChunk) -> Acknowledged:
         self._deps.require_trusted()
-        await asyncio.to_thread(self._folder.append, request.upload, request.content)
+        await asyncio.to_thread(self._folder.append, request.upload, request.content, request.offset)
         return Acknowledged()
 
     @handler

@@ -8,6 +8,7 @@ queue/feeds/MICROSECONDS-DIGEST.feed          this node's whole copy of each fee
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 from typing import Any, TypeVar
@@ -28,6 +29,8 @@ MAX_KEPT_BYTES = 1 << 30
 """Former feeds on a node."""
 MAX_UPLOADS = 4
 """Unfinished uploads."""
+UPLOAD_IDLE_S = 3_600.0
+"""Time without a chunk after which an upload is deleted. Its tool then gets an error."""
 
 T = TypeVar("T")
 
@@ -112,8 +115,15 @@ class VulnerabilityFolder:
         """Return the place of an upload."""
         return self._kept / f"{name}.upload"
 
-    def append(self, name: str, content: bytes) -> None:
-        """Add to an upload. Raises FeedError if it grows too large, and StoreError."""
+    def expire_uploads(self, at: datetime) -> None:
+        """Delete the uploads of tools that were interrupted. Raises OSError."""
+        for path in self._kept.glob("*.upload"):
+            with suppress(FileNotFoundError):
+                if at.timestamp() - path.stat().st_mtime > UPLOAD_IDLE_S:
+                    path.unlink()
+
+    def append(self, name: str, content: bytes, offset: int | None = None) -> None:
+        """Add to an upload. Raises FeedError if it grows too large or does not end at `offset`, and StoreError."""
         path = self.upload(name)
         make_folder(self._kept)
         try:
@@ -121,6 +131,9 @@ class VulnerabilityFolder:
             for stale in uploads[:-MAX_UPLOADS]:
                 stale.unlink()
             with path.open("ab") as file:
+                if offset not in (None, file.tell()):
+                    path.unlink()
+                    raise FeedError("The upload paused for too long, or too many began at once. Try again.")
                 size = file.tell() + file.write(content)
         except OSError as error:
             raise StoreError(str(path), str(error)) from error

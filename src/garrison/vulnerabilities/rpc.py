@@ -60,10 +60,11 @@ class FeedImport(Struct, frozen=True):
 
 @rpc("feed_piece", Via.SOCKET)
 class SendFeedChunk(Request[Acknowledged], frozen=True):
-    """Append to an upload."""
+    """Append to an upload that has `offset` bytes. A tool of 0.3.0 sends no offset."""
 
     upload: UploadName
     content: Annotated[bytes, Meta(max_length=PIECE_BYTES)]
+    offset: Count | None = None
 
 
 @rpc("feed_import", Via.SOCKET)

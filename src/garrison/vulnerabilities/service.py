@@ -10,7 +10,7 @@ from garrison.coordination.dispatcher import handler
 from garrison.core.errors import ClusterUnavailable, GarrisonError, StoreError
 from garrison.core.log import printable
 from garrison.core.rpc import TABLE, A, answer_type
-from garrison.core.tasks import Stop, first_of, pause
+from garrison.core.tasks import Stop, every, first_of, pause
 from garrison.vulnerabilities import reports, rpc
 from garrison.vulnerabilities.commands import VulnerabilityCommands
 from garrison.vulnerabilities.decisions import breadth_problem
@@ -19,6 +19,7 @@ from garrison.vulnerabilities.feed_policy import source_statuses
 from garrison.vulnerabilities.feeds.model import FeedError
 from garrison.vulnerabilities.finding_alerts import FindingAlerts
 from garrison.vulnerabilities.findings.messages import ReportRequest
+from garrison.vulnerabilities.folder_store import UPLOAD_IDLE_S
 from garrison.vulnerabilities.process_client import FindingClient
 from garrison.vulnerabilities.reports import ReportPage
 
@@ -55,10 +56,14 @@ class VulnerabilityService:
 
     async def run(self, stop: Stop) -> None:
         """Keep a copy of each feed and raise alerts, until `stop`."""
+        expiry = every(self._deps.clock, UPLOAD_IDLE_S, self._expire_uploads, stop, name="feed uploads")
         try:
-            (await first_of(stop.wait(), self._follow(stop))).result()
+            (await first_of(expiry, self._follow(stop))).result()
         finally:
             await self._client.process.end()
+
+    async def _expire_uploads(self) -> None:
+        await asyncio.to_thread(self._deps.folder.expire_uploads, self._deps.clock.now())
 
     async def _follow(self, stop: Stop) -> None:
         wait_s, fault = 0.0, "vulnerabilities raise no alerts"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
@@ -124,11 +125,14 @@ def test_wrong_requests_are_refused(tmp_path: Path) -> None:
     async def work(hub: Hub, a: Dispatcher, b: Dispatcher) -> None:
         with pytest.raises(Refused, match="No agent is in the group 'db'"):
             await start(a, group="db")
-        await a.run(
-            SendRequestChunk(JobChunk("0" * 16, 0, b'{"task":{"type":"rehearsal","files":{"../x":""}}}'))
-        )
-        with pytest.raises(Refused, match="is not in etc/rules"):
-            await a.run(StartJob("0" * 16))
+        data = b'{"task":{"type":"rehearsal","files":{"../x":""}}}'
+        for upload, reason in (
+            (sha256(data).hexdigest()[:16], "is not in etc/rules"),
+            ("0" * 16, "wrong checksum"),
+        ):
+            await a.run(SendRequestChunk(JobChunk(upload, 0, data)))
+            with pytest.raises(Refused, match=reason):
+                await a.run(StartJob(upload))
         with pytest.raises(Refused, match="does not continue"):
             await a.run(SendRequestChunk(JobChunk("0" * 16, 1 << 40, b"x")))
 

@@ -42,9 +42,14 @@ from garrison.history.search.messages import (
     CountValues,
     SearchRequest,
     SearchResult,
-    encode_request,
 )
-from garrison.history.search.rpc_server import REPLY_WITHIN_S, ListSearchedNodes, SearchNode, result_of
+from garrison.history.search.rpc_server import (
+    REPLY_WITHIN_S,
+    ListSearchedNodes,
+    result_of,
+    search_on,
+)
+from garrison.history.search.service import EXPORT_IDLE_S
 
 if TYPE_CHECKING:
     from garrison.cli.target.https_client import RemoteTarget
@@ -61,9 +66,10 @@ class _SocketPort:
         self.logs = home / "logs"
 
     async def ask(self, node: str, request: SearchRequest) -> SearchResult:
-        question = SearchNode(node, encode_request(request))
+        question = search_on(node, request)
+        timeout_s = REPLY_WITHIN_S + (EXPORT_IDLE_S if question.is_export else 0)
         try:
-            return result_of(await asyncio.to_thread(ask, self._home, question, timeout_s=REPLY_WITHIN_S))
+            return result_of(await asyncio.to_thread(ask, self._home, question, timeout_s=timeout_s))
         except Refused as error:
             if error.code in NO_ANSWER:
                 raise CoordinationError(error.message) from error

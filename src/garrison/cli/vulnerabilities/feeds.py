@@ -136,7 +136,7 @@ def _import(options: argparse.Namespace) -> None:
     home, upload = find_home(options.home), SystemEntropy().bytes(8).hex()
     with options.file.open("rb") as file:
         for piece in iter(partial(file.read, PIECE_BYTES), b""):
-            ask(home, SendFeedChunk(upload, piece))
+            ask(home, SendFeedChunk(upload, piece, file.tell() - len(piece)))
     timeout_s = MAX_REQUEST_S + options.file.stat().st_size // SLOWEST_LINK_BYTES_PER_S
     done = ask(home, ImportFeed(upload, options.signer, options.allow_older), timeout_s=timeout_s)
     if options.json:

@@ -6,7 +6,6 @@ The connection is that of `EngineLink`. Tables, files, subjects and calls go thr
 
 from __future__ import annotations
 
-import hashlib
 import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Sequence
 from contextlib import aclosing
@@ -176,8 +175,5 @@ class GatewayFiles:
             chunk = await self._link.ask(question, within_s=timeout_s)
             return Chunk(chunk.data, chunk.size)
 
-        transfer = Transfer(name=digest, peer=ENGINE, move=move, max_bytes=MAX_FILE_BYTES)
-        content = await self._link.transfers.read(transfer)
-        if hashlib.sha256(content).hexdigest() != digest:
-            raise CoordinationError(f"the file {digest[:64]} has another content")
-        return content
+        transfer = Transfer(name=digest, peer=ENGINE, move=move, max_bytes=MAX_FILE_BYTES, sha256=digest)
+        return await self._link.transfers.read(transfer)

@@ -15,7 +15,6 @@ from garrison.core.clock import Clock
 from garrison.core.entropy import Entropy
 from garrison.core.errors import Refused
 from garrison.core.log import printable
-from garrison.core.rpc import decode_request
 from garrison.history.rehearsal.node_jobs import KeptJob, NodeJobs
 from garrison.history.rehearsal.orders import JobHeader, JobOrder, JobRequest, describe_task
 from garrison.history.rehearsal.rpc import (
@@ -63,9 +62,7 @@ class ClusterJobs:
     @handler
     async def start(self, question: StartJob) -> JobHeader:
         """Return the header of the new job. `Refused` for an invalid request, or if this node has too many jobs."""
-        request = await asyncio.to_thread(
-            decode_request, bytes(self._own.uploaded(question.upload)), JobRequest
-        )
+        request = await self._own.uploaded(question.upload, JobRequest)
         kind, about = describe_task(request.task)
         header = JobHeader(
             id=self._entropy.bytes(8).hex(),
@@ -143,15 +140,20 @@ class ClusterJobs:
         return job.nodes
 
     async def _merge(self, header: JobHeader, nodes: dict[str, JobProgress]) -> JobStatus:
-        sizes = {node: each.report_bytes for node, each in nodes.items() if each.report_bytes}
         reports, failures = await gather_answers(
-            {node: self._report(node, header.id, size) for node, size in sizes.items()}
+            {
+                node: self._report(node, header.id, progress)
+                for node, progress in nodes.items()
+                if progress.report_bytes
+            }
         )
         nodes = nodes | {node: failed(str(error)) for node, error in failures.items()}
         names = {"000": "manager"} | {agent.id: agent.name for agent in self._agents()}
         return await asyncio.to_thread(final_status, header, nodes, reports, names)
 
-    async def _report(self, node: str, job: str, size: int) -> bytes:
+    async def _report(self, node: str, job: str, progress: JobProgress) -> bytes:
+        size = progress.report_bytes
+
         async def move(offset: int, length: int, timeout_s: float) -> Chunk:
             return Chunk(
                 await self._dispatcher.ask(node, ReadJobReport(job, offset, length=length), timeout_s), size
@@ -163,6 +165,7 @@ class ClusterJobs:
                 peer=node,
                 move=move,
                 max_bytes=size,
+                sha256=progress.report_sha256,
                 max_chunk_bytes=PIECE_BYTES,
             )
         )

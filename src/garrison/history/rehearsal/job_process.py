@@ -8,6 +8,7 @@ After SIGTERM it reports on the events that it has read.
 
 from __future__ import annotations
 
+import hashlib
 import resource
 import signal
 import time
@@ -91,7 +92,7 @@ class HistoryJob:
             return failed(
                 f"the report has more than {MAX_REPORT_BYTES:,} bytes: choose a shorter period"
             ), b""
-        return self._progress("stopped" if self._is_stopped else "done", len(report)), report
+        return self._progress("stopped" if self._is_stopped else "done", report), report
 
     def _rehearse(self, task: RehearsalTask) -> NodeChanges:
         given, since = self._given, self._period.since
@@ -184,7 +185,7 @@ class HistoryJob:
             self._told_at = time.monotonic()
             self._tell(self._progress("running"))
 
-    def _progress(self, state: JobState, report_bytes: int = 0) -> JobProgress:
+    def _progress(self, state: JobState, report: bytes = b"") -> JobProgress:
         return JobProgress(
             state=state,
             events=self._events,
@@ -192,7 +193,8 @@ class HistoryJob:
             first_at=self._first_at,
             has_gaps=bool(self._gaps),
             notes=bounded_notes(dict.fromkeys(self._gaps + self._notes)),
-            report_bytes=report_bytes,
+            report_bytes=len(report),
+            report_sha256=hashlib.sha256(report).hexdigest() if report else "",
         )
 
 

@@ -10,10 +10,11 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from garrison.coordination.dispatcher import handler
+from garrison.coordination.transfer import TransferStore
 from garrison.core.clock import Clock
 from garrison.core.errors import GarrisonError, Refused
 from garrison.core.process import ChildProcess, spawn
-from garrison.core.rpc import Acknowledged, decode, decode_request, encode
+from garrison.core.rpc import Acknowledged, T, decode, decode_request, encode
 from garrison.core.tasks import Stop, TaskSet, pause
 from garrison.history.rehearsal.orders import JobHeader, JobOrder, ProcessOrder
 from garrison.history.rehearsal.rpc import (
@@ -45,8 +46,8 @@ MAX_RUN_S = 12 * 3_600.0
 """Time after which a node stops a job."""
 STOP_WITHIN_S = 15.0
 """Time for a stopped process to report."""
-UPLOAD_WITHIN_S = 120.0
-"""Time after which a node drops an unfinished upload of a job."""
+UPLOAD_IDLE_S = 120.0
+"""Time without a chunk after which a node drops the upload of a job. The job then fails on that node."""
 
 MODULE = "garrison.history.rehearsal.job_process"
 
@@ -74,18 +75,22 @@ class NodeJobs:
         self._prepare = prepare
         self._clock = clock
         self._jobs: dict[str, KeptJob] = {}
-        self._uploads: dict[str, tuple[float, bytearray]] = {}
+        self._uploads = TransferStore(
+            "The upload of the job",
+            clock,
+            max_items=MAX_OPEN,
+            max_bytes=MAX_ORDER_BYTES,
+            idle_s=UPLOAD_IDLE_S,
+        )
         self._slots = asyncio.Semaphore(MAX_RUNNING)
         self._tasks = TaskSet("jobs")
 
     async def run(self, stop: Stop) -> None:
         """Forget old jobs and uploads until `stop`, then end all processes."""
+        self._tasks.start(self._uploads.run(stop), name="uploads")
         try:
-            while await pause(self._clock, UPLOAD_WITHIN_S, stop):
+            while await pause(self._clock, UPLOAD_IDLE_S, stop):
                 now = self._clock.monotonic()
-                self._uploads = {
-                    name: each for name, each in self._uploads.items() if now - each[0] < UPLOAD_WITHIN_S
-                }
                 self._jobs = {
                     name: job
                     for name, job in self._jobs.items()
@@ -102,13 +107,9 @@ class NodeJobs:
             )
         return self._jobs[job]
 
-    def uploaded(self, upload: str) -> bytearray:
-        """Return the bytes of an upload; `Refused` for an unknown one."""
-        if upload not in self._uploads:
-            raise Refused(
-                "The upload of the job took too long, or too many jobs began at once: try again", 1000
-            )
-        return self._uploads[upload][1]
+    async def uploaded(self, upload: str, kind: type[T]) -> T:
+        """Return the value in an upload; `Refused` for an unknown, damaged or invalid one."""
+        return await asyncio.to_thread(decode_request, await self._uploads.uploaded(upload), kind)
 
     @handler
     async def _request_piece(self, request: SendRequestChunk) -> Acknowledged:
@@ -119,22 +120,13 @@ class NodeJobs:
         return self._store(request.piece)
 
     def _store(self, piece: JobChunk) -> Acknowledged:
-        """Add a piece to its upload. A new upload replaces the oldest one, and a repeated piece changes nothing."""
-        if piece.offset == 0:
-            _, known = self._uploads.pop(piece.upload, (0.0, bytearray()))
-            self._uploads[piece.upload] = self._clock.monotonic(), known
-            if len(self._uploads) > MAX_OPEN:
-                del self._uploads[next(iter(self._uploads))]
-        data, end = self.uploaded(piece.upload), piece.offset + len(piece.data)
-        if piece.offset > len(data) or end > MAX_ORDER_BYTES:
-            raise Refused("The piece does not continue the upload, or the upload is too large", 1000)
-        data[piece.offset : end] = piece.data
+        self._uploads.write(piece.upload, piece.offset, piece.data)
         return Acknowledged()
 
     @handler
     async def run_order(self, request: RunJob) -> Acknowledged:
         """Begin the order of another node."""
-        self.begin(await asyncio.to_thread(decode_request, bytes(self.uploaded(request.upload)), JobOrder))
+        self.begin(await self.uploaded(request.upload, JobOrder))
         return Acknowledged()
 
     def begin(self, order: JobOrder) -> KeptJob:

@@ -18,6 +18,7 @@ from garrison.core.rpc import (
     Acknowledged,
     ChunkRequest,
     Request,
+    Sha256,
     SignedRequest,
     Via,
     encode,
@@ -61,6 +62,7 @@ class JobProgress(JobValue, frozen=True, kw_only=True):
         tuple[Annotated[str, text_limit(MAX_NOTE_CHARACTERS)], ...], Meta(max_length=MAX_NOTES)
     ] = ()
     report_bytes: Annotated[int, Meta(ge=0, le=MAX_REPORT_BYTES)] = 0
+    report_sha256: Sha256 = ""
 
     @property
     def is_over(self) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import os
 import shutil
 import threading
@@ -17,7 +18,7 @@ from garrison.coordination.link import ClusterLink
 from garrison.coordination.transfer import MAX_ENGINE_AWAY_S, Chunk, Transfer
 from garrison.core.clock import Clock
 from garrison.core.errors import CoordinationError, Refused, StoreError
-from garrison.core.rpc import ChunkRequest, Count, Name, Via, rpc
+from garrison.core.rpc import ChunkRequest, Count, Name, Sha256, Via, rpc
 from garrison.core.tasks import start
 from garrison.hosts.reader import report_damage
 from garrison.hosts.store.upkeep_store import copy_store
@@ -37,10 +38,11 @@ MAX_SNAPSHOT_BYTES = 1 << 50
 
 
 class SnapshotChunk(Struct, frozen=True):
-    """Bytes of a snapshot, and its whole size; both are empty while it is being made."""
+    """Bytes of a snapshot, and the size and checksum of the whole; all are empty while it is being made."""
 
     size: Count = 0
     data: Annotated[bytes, Meta(max_length=PIECE_BYTES)] = b""
+    sha256: Sha256 = ""
 
 
 @rpc("hosts_snapshot", Via.CALL, 20.0)
@@ -53,7 +55,7 @@ class ReadHostSnapshot(ChunkRequest[SnapshotChunk], frozen=True):
 
 @dataclass(slots=True)
 class _OfferedSnapshot:
-    file: asyncio.Task[BinaryIO]
+    file: asyncio.Task[tuple[BinaryIO, str]]
     used_at: float = 0.0
     is_read: bool = False
 
@@ -90,7 +92,7 @@ class HostSnapshots:
             while not (size or piece.size) and self._clock.monotonic() < until:
                 piece = await call_node(self._link, node, question, timeout_s + HELD_S)
             if not size:
-                size = piece.size
+                size, transfer.sha256 = piece.size, piece.sha256
                 self._require_room(3 * size)  # the file, the write-ahead log, and the store
             if piece.size != size or not size:
                 raise CoordinationError("the pieces of its snapshot do not fit together")
@@ -119,18 +121,17 @@ class HostSnapshots:
         if not (await asyncio.wait([offered.file], timeout=HELD_S))[0]:
             return SnapshotChunk()
         try:
-            file = offered.file.result().fileno()
-            piece = SnapshotChunk(
-                os.fstat(file).st_size, os.pread(file, request.length or PIECE_BYTES, request.offset)
-            )
+            file, sha256 = offered.file.result()
+            data = os.pread(file.fileno(), request.length or PIECE_BYTES, request.offset)
+            piece = SnapshotChunk(os.fstat(file.fileno()).st_size, data, sha256)
         except (OSError, StoreError) as error:
             self._drop(request.node)
             raise Refused(f"it cannot make a snapshot: {error}") from error
         offered.is_read |= request.offset + len(piece.data) >= piece.size
         return piece
 
-    def _make(self) -> BinaryIO:
-        """Return a snapshot without a name, so that it disappears with this process."""
+    def _make(self) -> tuple[BinaryIO, str]:
+        """Return a snapshot and its checksum. The file has no name, so that it disappears with this process."""
         path = self._path.with_name("outgoing.db")
         with self._making:
             self._require_room(2 * self._path.stat().st_size)
@@ -141,7 +142,7 @@ class HostSnapshots:
                 raise
             file = path.open("rb")
             path.unlink()
-        return file
+        return file, hashlib.file_digest(file, "sha256").hexdigest()
 
     def expire(self, *, is_ending: bool = False) -> None:
         """Delete the snapshots that nobody reads any more; all of them when the node is ending."""
@@ -155,4 +156,4 @@ class HostSnapshots:
     def _drop(self, node: str) -> None:
         offered = self._offered.pop(node, None)
         if offered is not None and offered.file.exception() is None:
-            offered.file.result().close()
+            offered.file.result()[0].close()

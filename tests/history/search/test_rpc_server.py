@@ -1,0 +1,60 @@
+"""An export crosses the link between two nodes as a transfer, and in whole chunks from a node of 0.3.0."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from garrison.coordination.dispatcher import Dispatcher
+from garrison.coordination.lease import Lease
+from garrison.core.clock import SystemClock
+from garrison.core.rpc import decode, encode
+from garrison.core.tasks import Stop
+from garrison.history.search.cluster_client import ClusterSearch
+from garrison.history.search.export_client import export
+from garrison.history.search.rpc_server import AlertSearch, SearchedNodes, SearchHistory
+from tests.history.search.written import NOON, wanted
+from tests.history.written import write_alerts
+from tests.support.memory_coordination import Hub
+
+
+@pytest.mark.parametrize("is_former_release", [False, True])
+def test_export_of_another_node_equals_its_own_export(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_former_release: bool
+) -> None:
+    write_alerts(tmp_path, *(NOON + second for second in range(12)), log=b"x" * 60_000)
+    hub, clock, stop, answer_sizes = Hub(), SystemClock(), Stop(), []
+
+    async def play() -> None:
+        links = [hub.link("a"), hub.link("b")]
+        ports = [AlertSearch(link, tmp_path, clock, lambda: SearchedNodes([], {})) for link in links]
+        Dispatcher(links[1], Lease(links[1], clock, "ab", is_candidate=False), clock).add(ports[1])
+        call = links[0].call
+
+        async def measured_call(node: str, command: str, data: bytes, timeout_s: float) -> bytes:
+            if is_former_release:  # it ignores the limit
+                data = encode(SearchHistory(decode(data, SearchHistory).request))
+            answer = await call(node, command, data, timeout_s)
+            answer_sizes.append((command, len(answer)))
+            return answer
+
+        monkeypatch.setattr(links[0], "call", measured_call)
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(ports[1].run(stop))
+            remote, own = [
+                b"".join(
+                    [
+                        part
+                        async for part in export(
+                            ClusterSearch(port, ["b"], {}), wanted(), "jsonl", is_partial=False
+                        )
+                    ]
+                )
+                for port in ports
+            ]
+            stop.set()
+        assert remote == own and own.count(b"\n") == 12
+
+    asyncio.run(play())
+    first_large = next(command for command, size in answer_sizes if size > 4_000)
+    assert first_large == ("search" if is_former_release else "search_reply")
