@@ -10,10 +10,7 @@ from garrison.cluster.roles import quorum
 from garrison.cluster.rpc.status import ClusterStatus, ShownProblem
 from garrison.cluster.status.health import NodeView
 from garrison.cluster.status.report import NodeReport
-from garrison.core.times import (
-    duration_text,
-    utc_text,
-)
+from garrison.core.times import duration_text, utc_text
 from garrison.history.segments import day_name
 
 WORDS = {0: "healthy", 1: "needs attention", 2: "cannot do its work"}

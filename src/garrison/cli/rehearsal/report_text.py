@@ -6,10 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from garrison.cli.terminal.output import table
-from garrison.core.times import (
-    duration_text,
-    utc_text,
-)
+from garrison.core.times import duration_text, utc_text
 from garrison.history.rehearsal.changes import ChangeSample, RehearsalResult, RuleChange
 from garrison.history.rehearsal.hunt import HuntResult
 from garrison.history.rehearsal.period import ReplayPeriod, SampleEvent
