@@ -68,4 +68,4 @@ def test_each_command_has_a_valid_man_page(tmp_path: Path, monkeypatch: pytest.M
     lint = subprocess.run(["mandoc", "-Tlint", "-Wwarning", *pages], capture_output=True, text=True)
     assert (lint.returncode, lint.stdout) == (0, "")
     page = subprocess.check_output(["mandoc", "-Thtml", tmp_path / "garrison-cluster-drain.1"], text=True)
-    assert all(text in page for text in ("--wait S", "the node to empty", "1970-01-02"))
+    assert all(text in page for text in ("--wait DURATION", "the node to empty", "1970-01-02"))
