@@ -97,7 +97,7 @@ class DestinationConnection:
             raise timeout_error(f"no answer within {self._context.config.timeout_s:g} s") from None
         except ModuleNotFoundError as error:
             raise DestinationUnavailable(
-                f"the library {error.name} is missing: install garrison[outputs]"
+                f"the library {error.name} is missing: docs/install.md says how to add it"
             ) from None
         except (OSError, GarrisonError) as error:
             raise DestinationUnavailable(self.masked(failure_text(error))) from None

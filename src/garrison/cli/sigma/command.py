@@ -112,7 +112,7 @@ def run(options: argparse.Namespace) -> int:
         return convert.add(options) if options.kind == "convert" else convert.update(options)
     except ModuleNotFoundError as error:
         print(
-            f"ERROR: The conversion needs pySigma: install the extra garrison[sigma] as docs/install.md says ({error})",
+            f"ERROR: The conversion needs the library pySigma: docs/install.md says how to add it ({error})",
             file=sys.stderr,
         )
         return 2

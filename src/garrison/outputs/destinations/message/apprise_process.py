@@ -40,7 +40,7 @@ def _service(url: str) -> Apprise:
 def notify(url: str, title: str, body: str, kind: str) -> str:
     """Send one message; return the reason of a failure, or an empty text."""
     if find_spec("apprise") is None:
-        return "the library apprise is missing: install garrison[outputs]"
+        return "the library apprise is missing: docs/install.md says how to add it"
     if not (service := _service(url)):
         return "Apprise does not accept <hook_url>; its manual has the form for each service"
     with service.notify(body, title, kind, body_format="text", log_level=logging.WARNING) as result:
