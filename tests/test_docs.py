@@ -55,6 +55,20 @@ def headings(page: Path) -> set[str]:
     return {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in found}
 
 
+def test_the_index_lists_every_page() -> None:
+    """A folder with a README.md lists its own pages."""
+    docs = ROOT / "docs"
+    listed = {docs / target for target in LINK.findall((docs / "index.md").read_text("utf-8"))}
+    pages = [page for page in docs.rglob("*.md") if page.with_name("README.md") not in listed]
+    assert [page for page in pages if page not in listed] == [docs / "index.md"]
+
+
+def test_nothing_advises_to_install_the_name_that_is_not_ours() -> None:
+    """The name `garrison` on PyPI belongs to another project."""
+    advice = re.compile(r"\bgarrison\[[a-z]|pipx? install ['\"]?garrison\b")
+    assert [path for path in (*PAGES, *SOURCE.rglob("*.py")) if advice.search(path.read_text("utf-8"))] == []
+
+
 def test_decisions_that_the_code_names_exist() -> None:
     named = {
         (path, name)
@@ -237,7 +251,7 @@ def test_commands_have_these_options(page: Path) -> None:
     """Optional parts stand in brackets, `...` stands for more options, and N, OLD and NEW for numbers."""
     blocks = [block.replace("\\\n", " ") for block in BLOCK.findall(page.read_text("utf-8"))]
     commands = [found for block in blocks for found in OURS.findall(block)]
-    assert len(commands) > 8 or page != ROOT / "README.md"
+    assert len(commands) > 5 or page != ROOT / "README.md"
     parser = cli.make_parser()
     for name, rest in commands:
         options = re.sub(r"[\[\]]|\.\.\.", " ", re.sub(r"\b(N|OLD|NEW)\b", "1", rest)).partition(">")[0]

@@ -29,7 +29,7 @@ file, line and the expected value. After a change, run `garrison-control reload`
 * A **size** is a number with `K`, `M` or `G`; without a unit it means bytes.
 * A relative **path** begins in the home folder.
 * `a/b` is the element `<b>` inside of `<a>`, and `a@b` is the attribute `b` of `<a>`.
-* **†** marks an option that Wazuh 4.14 does not have."""
+* **†** marks an option that Wazuh 4.14 does not have. [differences.md](differences.md) lists the other differences."""
 
 
 def render() -> str:

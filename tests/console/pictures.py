@@ -1,37 +1,67 @@
-"""Takes the pictures of the documentation from a console that runs: `python -m tests.console.pictures URL PASSWORD`."""
+"""Takes the pictures of the documentation from the clusters of the demonstration: `make pictures`."""
 
 from __future__ import annotations
 
-import sys
+import re
+import tempfile
 from pathlib import Path
 
+from playwright.sync_api import Page
+
+from garrison.demo.stage import DemoStage
+from garrison.demo.three_candidates import ADDRESSES
+from garrison.demo.walkthrough import MASTER, Walkthrough
 from tests.support.console.browser import browser, visitor
 
 FOLDER = Path(__file__).parents[2] / "docs/images"
+WITH_WORKERS = (MASTER, "master")
+WITH_FAILOVER = (ADDRESSES["node-1"], "node-*")
+"""The address of a console, and the home folders of which one has the first passwords."""
+
 PICTURES = (
-    ("/", "overview", "en-US", "light"),
-    ("/", "overview", "zh-CN", "dark"),
-    ("/failover", "failover", "en-US", "light"),
-    ("/failover", "failover", "zh-CN", "dark"),
-    ("/alerts", "alerts", "en-US", "light"),
-    ("/logtest", "logtest", "en-US", "dark"),
+    (WITH_WORKERS, "/", "overview", "en-US", "light"),
+    (WITH_WORKERS, "/", "overview", "zh-CN", "dark"),
+    (WITH_WORKERS, "/alerts", "alerts", "en-US", "light"),
+    (WITH_WORKERS, "/logtest", "logtest", "en-US", "dark"),
+    (WITH_WORKERS, "/rules/rehearsals", "rehearsal", "en-US", "light"),
+    (WITH_FAILOVER, "/failover", "failover", "en-US", "light"),
+    (WITH_FAILOVER, "/failover", "failover", "zh-CN", "dark"),
 )
 LINE = "Dec 10 12:00:00 gate sshd[9]: Invalid user eve from 203.0.113.9"
 
 
-def main(url: str, password: str) -> None:
-    """One file for each picture, named by page, language and theme."""
-    FOLDER.mkdir(parents=True, exist_ok=True)
-    with browser() as chromium:
-        for path, name, language, theme in PICTURES:
-            with visitor(chromium, url, password, language=language, theme=theme, width=1280) as page:
-                page.goto(url + path)
-                if name == "logtest":
-                    page.locator("textarea").first.fill(LINE)
-                    page.keyboard.press("Control+Enter")
-                    page.wait_for_load_state("networkidle")
-                page.screenshot(path=FOLDER / f"{name}-{language[:2]}-{theme}.png")
+def main() -> None:
+    """Play the demonstration, and write one file for each picture, named by page, language and theme."""
+    with browser() as chromium, tempfile.TemporaryDirectory(prefix="garrison-") as name:
+        folder = Path(name)
+        walkthrough = Walkthrough(DemoStage(folder, False))
+        try:
+            walkthrough.play()
+            for (address, homes), path, subject, language, theme in PICTURES:
+                url, password = f"https://{address}:8443", first_password(folder, homes)
+                with visitor(chromium, url, password, language=language, theme=theme, width=1280) as page:
+                    page.goto(url + path)
+                    prepare(page, subject)
+                    page.screenshot(path=FOLDER / f"{subject}-{language[:2]}-{theme}.png")
+        finally:
+            walkthrough.end()
+    print(f"{len(PICTURES)} pictures are in {FOLDER}. Look at them before you commit them.")
+
+
+def first_password(folder: Path, homes: str) -> str:
+    path = next(folder.glob(f"{homes}/api/configuration/security/first-passwords.txt"))
+    return re.findall(r"^wazuh: (.*)$", path.read_text(), re.MULTILINE)[0]
+
+
+def prepare(page: Page, subject: str) -> None:
+    if subject == "logtest":
+        page.locator("textarea").first.fill(LINE)
+        page.keyboard.press("Control+Enter")
+        page.get_by_text("203.0.113.9", exact=True).first.wait_for()
+    elif subject == "rehearsal":
+        page.locator("a[href^='/rules/rehearsals/']").first.click()
+        page.wait_for_url("**/rules/rehearsals/*")
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    main()

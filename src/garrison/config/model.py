@@ -278,7 +278,9 @@ class RemoteConfig(Options):
     """True for syslog without `<protocol>`. It is enough then that one of its two ports can be opened."""
     local_ip: str | None = option(None, ADDRESS, "The address to listen on.", shown="all addresses")
     ipv6: bool = option(False, falling_back(FLAG), "Listens on the addresses of IPv6 too.")
-    queue_size: int = option(131072, number(1, 2**31 - 1), "The number of received messages that may wait.")
+    queue_size: int = option(
+        131072, number(1, 2**31 - 1), "Is only shown, and limits nothing. A busy node lets agents wait."
+    )
     connection_overtake_time_s: int = option(
         60,
         falling_back(number(0, 3600)),

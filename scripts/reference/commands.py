@@ -1,0 +1,45 @@
+"""The reference of the commands, from their parsers."""
+
+from __future__ import annotations
+
+import argparse
+import textwrap
+from collections.abc import Iterator
+
+from scripts.reference.markdown import escaped, page, table
+
+from garrison.cli.main import make_parser
+from garrison.cli.subcommand import all_parsers, subcommands_of
+from garrison.cli.terminal.man_pages import ENVIRONMENT, options_of
+
+
+def render() -> str:
+    """Return a section for each command, and one for the environment."""
+    return page(_paragraphs())
+
+
+def _paragraphs() -> Iterator[str]:
+    summaries: dict[argparse.ArgumentParser, str] = {}
+    for parser in all_parsers(make_parser()):
+        summaries |= subcommands_of(parser)
+        about = parser.description or f"{summaries[parser][:1].upper()}{summaries[parser][1:]}."
+        usage = " ".join(parser.format_usage().removeprefix("usage:").split())
+        yield f"{'##' if parser.prog.count(' ') < 2 else '###'} {parser.prog}"
+        yield escaped(about)
+        yield f"```text\n{textwrap.fill(usage, 84, subsequent_indent='    ', break_on_hyphens=False)}\n```"
+        yield table(
+            ("command", "description"),
+            (
+                (f"[{child.prog}](#{child.prog.replace(' ', '-')})", escaped(summary))
+                for child, summary in subcommands_of(parser).items()
+            ),
+        )
+        yield table(
+            ("argument", "description"),
+            ((f"`{name}`", escaped(text)) for name, text in options_of(parser) if name != "-h, --help"),
+        )
+        yield escaped(parser.epilog or "")
+    yield "## Environment"
+    yield table(
+        ("variable", "description"), ((f"`{name}`", escaped(text)) for name, text in ENVIRONMENT.items())
+    )
