@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 
+from scripts.reference import api, commands, metrics
+
 from garrison.api.route_table import all_routes
 from garrison.cli.main import HELP
-from scripts.reference import api, commands, metrics
 from tests.test_layers import SOURCE
 
 
