@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -14,20 +13,17 @@ import pytest
 from tests.node.cluster.test_drain import at, enroll, failed_login, users
 from tests.node.test_secrets import client
 from tests.support.api.client import first_password
-from tests.support.cluster import GARRISON, Cluster, cluster
+from tests.support.cluster import GARRISON, Cluster, NodeProcess, cluster
 from tests.support.peers.previous_release import previous_garrison
 from tests.support.peers.roaming_agent import RoamingAgent, roaming
 
-IS_WHOLE = "GARRISON_WHOLE_UPGRADE" in os.environ
-"""Set by `make test-upgrade`. The usual run upgrades only the first node."""
 
-
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_rolling_upgrade_and_the_way_back(tmp_path: Path) -> None:
     previous = previous_garrison()
     with cluster(tmp_path, masters=3, has_api=True, program=previous) as nodes:
         nodes.wait(nodes.master, what="one master")
-        assert not list(tmp_path.glob("*/queue/formats.json")), "the previous release runs"
+        assert not any(runs_this_release(node) for node in nodes.nodes.values()), "the previous release runs"
         password = nodes.wait(lambda: max(first_password(each.home) or "" for each in nodes.nodes.values()))
         crowd = [
             RoamingAgent(agent, at(nodes, *nodes.nodes), failed_login, send_every_s=0.5)
@@ -40,13 +36,12 @@ def test_a_rolling_upgrade_and_the_way_back(tmp_path: Path) -> None:
             first, second, last = (each["node"] for each in safe_plan(nodes)["steps"])
             nodes.wait(lambda: users(nodes), what="alerts of the previous release")
             install(nodes, first, GARRISON)
-            assert (nodes[first].home / "queue/formats.json").exists(), "this release runs"
+            assert runs_this_release(nodes[first])
             share_changes(nodes, master=last)
             share_changes(nodes, master=first)
-            if IS_WHOLE:
-                install(nodes, second, GARRISON)
-                install(nodes, last, GARRISON)
-                install(nodes, second, previous)
+            install(nodes, second, GARRISON)
+            install(nodes, last, GARRISON)
+            install(nodes, second, previous)
 
         async def with_agents() -> None:
             async with roaming(crowd):
@@ -61,6 +56,11 @@ def test_a_rolling_upgrade_and_the_way_back(tmp_path: Path) -> None:
         api = nodes.wait(lambda: client(nodes, "wazuh", password), what="the first password")
         assert api.get("/agents", search="of-")["data"]["total_affected_items"] == 6
         assert "2 were registered" in succeed(nodes, nodes.wait(nodes.master), "restore", backup, "--dry-run")
+
+
+def runs_this_release(node: NodeProcess) -> bool:
+    """The previous release does not log which server it runs."""
+    return "The cluster engine is nats-server" in (node.home / "logs/cluster.log").read_text()
 
 
 def succeed(nodes: Cluster, name: str, *words: str) -> str:
