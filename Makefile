@@ -1,6 +1,8 @@
-# Garrison. `make demo` shows the product at its main job; `make test` runs all tests. Both install what they need.
+# Garrison. `make demo` shows the product at its main job; `make test` runs the tests. Both install what they need.
 SHELL := /bin/sh
 PYTHON := .venv/bin/python
+PYTEST := $(PYTHON) -m pytest --dist loadgroup --no-loadscope-reorder
+QUICK_TESTS := access agent alerts analysis cluster config core ingest pipeline query registry ruleset sigma wire
 KEEP ?=
 VERBOSE ?=
 # Number of simulated clusters; each takes about 0.2 CPU-seconds.
@@ -13,18 +15,20 @@ REVISION ?= $(shell git rev-list --count HEAD 2>/dev/null || echo 1)
 
 .PHONY: wheels debs packages test-packages
 .PHONY: docs reference pictures
-.PHONY: help demo test test-network test-upgrade test-peers chaos losses check format deps lock clean bench-analysis bench-memory bench-sigma bench-history compiled test-compiled bench-compiled
+.PHONY: help demo test test-quick test-full test-network test-upgrade test-peers chaos losses check format deps lock clean bench-analysis bench-memory bench-sigma bench-history compiled test-compiled bench-compiled
 
 help:
 	@echo "make demo          three managers, agents, alerts, a failover: narrated, ends by itself"
 	@echo "make demo KEEP=1   the same, and stays up to be explored; VERBOSE=1 prints every command and its output"
-	@echo "make test          all tests"
+	@echo "make test          the tests without the longest scenarios, in under seven minutes; says what it left out"
+	@echo "make test-quick    the quick tests of protocols, configuration, detection and cluster logic, in under two minutes"
+	@echo "make test-full     make test, then the longest scenarios"
 	@echo "make test-network  clusters with a network namespace for each host, behind real nginx and HAProxy (as root)"
 	@echo "make test-peers    the outputs against a real OpenSearch and Kafka, and files against their real readers; needs Java 17, Maven and micromamba"
 	@echo "make test-upgrade  three nodes of the previous release are upgraded, and one goes back; needs the git history"
 	@echo "make chaos         thousands of simulated clusters, then a real one under every fault: a table of outages"
 	@echo "make losses        a node under every fault with 500 numbered lines a second: a table of what is lost (as root)"
-	@echo "make check         format, lint, strict types, then all tests"
+	@echo "make check         format, lint, strict types, then make test"
 	@echo "make bench-analysis   events per CPU-second of the analysis, with the reference data beside the checkout"
 	@echo "make bench-memory  1,000 slow attacks in 10 million events of 10,000 agents: all found, and in how much memory"
 	@echo "make bench-sigma   the public Sigma rules on recorded attacks: matches and events per CPU-second"
@@ -48,7 +52,14 @@ demo: .venv/.installed
 
 test: .venv/.installed
 	@scripts/debian-packages --if-root
-	@$(PYTHON) -m pytest -n 4 --dist loadgroup --no-loadscope-reorder --ignore tests/network
+	@$(PYTEST) -n 4 --leave-out network --leave-out long
+
+test-quick: .venv/.installed
+	@$(PYTEST) -n 3 -m 'not slow and not long and not hypothesis' $(QUICK_TESTS:%=tests/%)
+	@echo "make test adds the slow tests, the property tests, real nodes, commands, API, console, history and outputs."
+
+test-full: test
+	@$(PYTEST) -n 3 -m long
 
 test-network: .venv/.installed
 	@scripts/debian-packages
@@ -58,7 +69,7 @@ test-peers: .venv/.installed
 	@GARRISON_JAVA_PEERS=1 $(PYTHON) -m pytest -rs --timeout 1800 tests/outputs/java tests/consumers
 
 test-upgrade: .venv/.installed
-	@GARRISON_WHOLE_UPGRADE=1 $(PYTHON) -m pytest -rs tests/node/cluster/test_previous_release.py
+	@$(PYTHON) -m pytest tests/node/cluster/test_previous_release.py
 
 chaos: .venv/.installed
 	@$(PYTHON) -m tests.simulation --runs $(SIMULATIONS)

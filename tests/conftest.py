@@ -1,4 +1,4 @@
-"""Settings of all tests: their order, a shared bytecode cache, and repeatable property tests.
+"""Settings of all tests: their order, which are left out, a shared bytecode cache, and repeatable property tests.
 
 `pytest --hypothesis-profile=default` looks for new examples instead.
 """
@@ -9,6 +9,7 @@ import gc
 import os
 import shutil
 import sys
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -31,6 +32,12 @@ if sys.dont_write_bytecode:
 os.environ["GARRISON_CONTEXTS"] = f"{os.devnull}/contexts.json"
 for variable in ("GARRISON_CLUSTER", "GARRISON_TOKEN", "GARRISON_CA_FILE"):
     os.environ.pop(variable, None)
+
+LEFT_OUT = {
+    "network": "needs root for its network namespaces: make test-network",
+    "long": "a long scenario: make test-full",
+}
+"""The marks that `--leave-out` takes, and the reason that the summary prints."""
 
 settings.register_profile(
     "garrison",
@@ -57,6 +64,9 @@ def _clean_shared_memory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[N
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--rewrite", action="store_true", help="record the output in tests/transcripts again")
+    parser.addoption(
+        "--leave-out", action="append", default=[], choices=LEFT_OUT, help="skip tests with this mark"
+    )
 
 
 def pytest_sessionstart() -> None:
@@ -70,37 +80,39 @@ def pytest_collection_finish() -> None:
 
 @pytest.hookimpl(tryfirst=True)  # before the groups are read
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Put slow tests first, so that no worker runs one alone at the end.
+    """Skip what `--leave-out` names, and put slow tests first, so that no worker runs one alone at the end.
 
-    A worker takes a whole file, because its tests may share fixtures. A test with its own `slow` mark is scheduled
-    alone. Files that need the reference ruleset go to one worker, which compiles it once.
+    A worker takes a whole file, because its tests may share fixtures. A test with its own `slow` or `long` mark is
+    scheduled alone. Files that need the reference ruleset go to one worker, which compiles it once.
     """
-    slow = {item.path for item in items if item.get_closest_marker("slow") is not None}
-    items.sort(
-        key=lambda item: (
-            item.get_closest_marker("slow") is None, item.path not in slow, not _needs_reference(item)
-        )
-    )  # fmt: skip
+    left_out = [mark for mark in LEFT_OUT if mark in config.getoption("leave_out")]
+    for item in items:
+        if item.nodeid.startswith("tests/network/"):
+            item.add_marker(pytest.mark.network)
+        if mark := next(filter(item.get_closest_marker, left_out), None):
+            item.add_marker(pytest.mark.skip(reason=LEFT_OUT[mark]), append=False)
+    slow_files = {item.path for item in items if _is_slow(item)}
+    items.sort(key=lambda item: (not _is_slow(item), item.path not in slow_files, not _needs_reference(item)))
     if config.getoption("loadgroup", False):
         for item in items:
-            if not any(mark.name == "slow" for mark in item.own_markers):
+            if not any(mark.name in ("slow", "long") for mark in item.own_markers):
                 file = ".".join(item.path.with_suffix("").parts[-3:])
                 item.add_marker(pytest.mark.xdist_group("reference" if _needs_reference(item) else file))
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Say how many tests used a real OpenSearch or Kafka, because they are skipped by default."""
-    passed, failed, skipped = (
-        sum(
-            report.nodeid.startswith("tests/outputs/java/")
-            for report in terminalreporter.stats.get(outcome, ())
-        )
-        for outcome in ("passed", "failed", "skipped")
+    """Print how many tests were left out, for each reason."""
+    reasons = Counter(
+        report.longrepr[2].removeprefix("Skipped: ") for report in terminalreporter.stats.get("skipped", ())
     )
-    if total := passed + failed + skipped:
-        terminalreporter.write_line(
-            f"{passed + failed} of {total} tests with Java peers ran (make test-peers)"
-        )
+    if reasons:
+        terminalreporter.section("left out")
+    for reason, count in reasons.most_common():
+        terminalreporter.write_line(f"{count:5}  {reason}")
+
+
+def _is_slow(item: pytest.Item) -> bool:
+    return any(map(item.get_closest_marker, ("slow", "long")))
 
 
 def _needs_reference(item: pytest.Item) -> bool:

@@ -17,7 +17,7 @@ from garrison.analysis.event import STATIC_FIELDS, Arrival, DecoderInfo, MitreMa
 from garrison.analysis.run import Analyzer
 from tests.alerts.samples import AT, event, rule, verdict
 from tests.analysis.test_corpus import lines
-from tests.support.reference import full_program
+from tests.support.reference import ABSENT, full_program
 
 LABELS: dict[str, Labels | None] = {
     "001": (("env.tier", "1"), ("env", "x"), ("ENV.tier", "2")),
@@ -65,7 +65,7 @@ def corpus() -> list[Verdict]:
 
 def test_all_logs_of_the_corpus() -> None:
     if not lines("cases.jsonl"):
-        pytest.skip("reference data not present")
+        pytest.skip(ABSENT)
     for made in corpus():
         same(made)
 

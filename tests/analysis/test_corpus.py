@@ -10,7 +10,7 @@ import pytest
 
 from garrison.alerts.json_text import encode_json
 from garrison.cli.ruleset.logtest_jsonl import answer_all
-from tests.support.reference import ROOT, full_program
+from tests.support.reference import ABSENT, ROOT, full_program
 
 FOLDER = ROOT / "ruleset"
 
@@ -25,7 +25,7 @@ def lines(name: str) -> list[Any]:
 def cases() -> list[Any]:
     found = [case for case in lines("cases.jsonl") if "geoip" not in case.get("requires", [])]
     if not found:
-        return [pytest.param(None, marks=pytest.mark.skip(reason="reference data not present"))]
+        return [pytest.param(None, marks=pytest.mark.skip(reason=ABSENT))]
     groups: dict[str, list[Any]] = {}
     for case in found:
         groups.setdefault(case["file"], []).append(case)

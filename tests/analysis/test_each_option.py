@@ -203,6 +203,11 @@ def test_an_element_sets_a_property_of_its_rule(name: str) -> None:
     assert attrgetter(attribute)(Lab(child(101, element, f'level="{level}"')).analyze("text").rule) == value
 
 
+def test_a_description_shows_the_fields_that_it_names() -> None:
+    lab = Lab(child(101, "<description>$(srcip) $(tier) $(program_name) $(hostname) </description>"))
+    assert lab.analyze(log(srcip="10.0.0.1", tier="db")).description == b"10.0.0.1 db tst host r101"
+
+
 WITHOUT_EFFECT = ("same_agent", "not_same_agent", "check_if_ignored")
 
 

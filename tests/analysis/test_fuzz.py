@@ -130,6 +130,7 @@ def events(seed: int) -> Iterator[tuple[str, bytes]]:
         yield f"seed {seed}, event {number}, {make.__name__}", make(dice)[:MAX_BYTES]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", [1, 2])
 def test_no_event_stops_or_stalls_the_reference_ruleset(seed: int) -> None:
     analyzer = Analyzer(full_program(), host_name=b"m")

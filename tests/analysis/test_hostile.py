@@ -15,13 +15,11 @@ from garrison.analysis.compile import compile_program
 from garrison.analysis.decoders.decode import Decoding
 from garrison.analysis.event import Arrival
 from garrison.analysis.rules import conditions
-from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.analysis.source import Source, SourceFile
 from garrison.core.errors import RuleError
-from garrison.ruleset import FOLDER
+from tests.support.starter import starter_program
 
-PROGRAM = compile_program(load_folder(FOLDER))
 CONTEXT = Context(manager_name="m", cluster_name="c", node_name="n")
 
 
@@ -35,7 +33,7 @@ def analyze(analyzer: Analyzer, message: bytes, location: bytes = b"/x", queue: 
 @settings(max_examples=400, deadline=None)
 @given(st.binary(max_size=300), st.binary(max_size=60), st.sampled_from("12389dfpu5x"))
 def test_any_bytes_give_a_verdict(message: bytes, location: bytes, queue: str) -> None:
-    analyze(Analyzer(PROGRAM, host_name=b"m"), message, location, queue)
+    analyze(Analyzer(starter_program(), host_name=b"m"), message, location, queue)
 
 
 HUGE = [
@@ -52,11 +50,11 @@ HUGE = [
 
 @pytest.mark.parametrize("message", HUGE, ids=range(len(HUGE)))
 def test_huge_events_end(message: bytes) -> None:
-    analyze(Analyzer(PROGRAM, host_name=b"m"), message)
+    analyze(Analyzer(starter_program(), host_name=b"m"), message)
 
 
 def test_memory_of_events_is_bounded() -> None:
-    analyzer = Analyzer(PROGRAM, host_name=b"m", memory_bytes=1 << 20)
+    analyzer = Analyzer(starter_program(), host_name=b"m", memory_bytes=1 << 20)
     dice = random.Random(1)
     for number in range(6000):
         address = f"10.{dice.randrange(256)}.{dice.randrange(256)}.{dice.randrange(256)}"
@@ -99,7 +97,7 @@ def test_all_faults_are_told_at_once_with_file_line_and_rule() -> None:
 
 
 def test_long_names_of_programs_and_long_addresses_are_not_remembered() -> None:
-    decoding = Decoding(PROGRAM.decoders)
+    decoding = Decoding(starter_program().decoders)
     for number in range(50):
         decoding._matching_roots(b"p%d" % number + b"x" * 60_000)
         assert conditions._address(b"%d" % number + b"1" * 60_000) is None

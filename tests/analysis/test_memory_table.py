@@ -12,7 +12,7 @@ from garrison.analysis.memory_table import NEVER, THROTTLES, WINDOWS, MemoryTabl
 from garrison.analysis.run import Analyzer
 from garrison.pipeline.gaps import cut_problems
 from tests.analysis.lab import AT, Lab, child, rule
-from tests.ruleset.running import program
+from tests.support.starter import starter_program
 
 TOPIC = (WINDOWS, b"rule 1", b"")
 OTHER_TOPIC = (THROTTLES, b"ssh", b"")
@@ -68,7 +68,7 @@ def test_a_flood_from_ever_new_addresses_erases_no_attack_of_another_sender(
     queue: str, location: bytes
 ) -> None:
     """The table holds the entries of about 100 addresses, and each of these has fewer than the attacked host."""
-    analyzer, levels = Analyzer(program(), host_name=b"m", memory_bytes=400_000), []
+    analyzer, levels = Analyzer(starter_program(), host_name=b"m", memory_bytes=400_000), []
     line = b"Dec 10 10:00:00 gate sshd[9]: %s password for %s from %s port 4242 ssh2"
     for guess in range(-5, 9):
         at = AT + 10 * guess
@@ -181,7 +181,7 @@ def test_every_kind_of_memory_survives_the_flood_of_another_sender(kind: str, se
 
 
 def test_a_login_after_a_brute_force_is_found_beside_traffic_of_the_same_host() -> None:
-    analyzer, at = Analyzer(program(), host_name=b"m"), AT
+    analyzer, at = Analyzer(starter_program(), host_name=b"m"), AT
 
     def level(text: str) -> int:
         log = f"Dec 10 10:00:00 gate sshd[9]: {text} port 4242 ssh2".encode()
@@ -202,7 +202,7 @@ def test_a_login_after_a_brute_force_is_found_beside_traffic_of_the_same_host() 
 @pytest.mark.parametrize("others", [1, 2, 3, 5, 8])
 def test_guesses_from_many_addresses_hide_no_brute_force_from_one(others: int) -> None:
     """Both attacks count the same failed logins, one by user and one by address."""
-    analyzer, rules = Analyzer(program(), host_name=b"m"), []
+    analyzer, rules = Analyzer(starter_program(), host_name=b"m"), []
     for guess in range(9):
         addresses = [f"10.0.{guess}.{number}" for number in range(others)]
         for address in (*addresses, "203.0.113.9"):
@@ -216,7 +216,7 @@ def test_guesses_from_many_addresses_hide_no_brute_force_from_one(others: int) -
 
 def test_a_full_share_keeps_the_count_that_has_advanced() -> None:
     """The share holds about 20 entries, and scanners that try once keep it full."""
-    analyzer, levels = Analyzer(program(), host_name=b"m", memory_bytes=26_000), {}
+    analyzer, levels = Analyzer(starter_program(), host_name=b"m", memory_bytes=26_000), {}
     attack = {200 + 16 * guess: "Failed" for guess in range(8)} | {672: "Accepted"}
     for second in range(0, 680, 8):
         outcome, address = (

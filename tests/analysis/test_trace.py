@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
 from garrison.analysis.explain import explain_lines, explain_values
@@ -101,6 +103,7 @@ def test_an_event_without_a_rule_is_explained_too() -> None:
     assert lines[0] == "No rule matches; 3 were tried." and lines[2] == "No decoder matches; 0 were tried."
 
 
+@pytest.mark.long
 def test_verdicts_are_those_of_the_plain_analyzer_on_the_whole_corpus() -> None:
     cases = map(json.loads, reference_path("ruleset/cases.jsonl").read_text("utf-8").splitlines())
     for case in cases:

@@ -14,6 +14,7 @@ import pytest
 
 from garrison.bench.result import Result, read_result
 from tests.support.cluster import cluster
+from tests.support.forked import run_garrison
 from tests.support.wait import until
 
 GARRISON = (sys.executable, "-m", "garrison.cli.main")
@@ -49,17 +50,17 @@ def bench(*words: str | Path, within_s: float = 280.0) -> subprocess.CompletedPr
     ids=lambda value: " ".join(value[:3])[:40] if isinstance(value, list) else None,
 )  # fmt: skip
 def test_impossible_options_are_refused_with_a_solution(words: list[str], text: str) -> None:
-    done = bench(*words)
+    done = run_garrison(["bench", *words])
     assert done.returncode == 2, done.stdout + done.stderr
     assert text in done.stderr
     assert "Traceback" not in done.stderr
 
 
 def test_every_scenario_has_help() -> None:
-    done = bench("--help")
+    done = run_garrison(["bench", "--help"])
     for name in ("connect", "steady", "throughput", "enroll", "keys", "failover", "list", "pages"):
         assert name in done.stdout
-        assert "--agents" in bench(name, "--help").stdout
+        assert "--agents" in run_garrison(["bench", name, "--help"]).stdout
 
 
 TRIES = 3
@@ -123,7 +124,7 @@ def test_connect(tmp_path: Path) -> None:
     assert {"garrison node", "nats-server"} <= {each["name"] for each in result.processes}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_steady_with_events_and_two_processes(tmp_path: Path) -> None:
     words = "steady --start --agents 80 --seconds 5 --keepalive 2 --rate 200 --processes 2".split()
     result = measured(tmp_path, *words)
@@ -135,7 +136,7 @@ def test_steady_with_events_and_two_processes(tmp_path: Path) -> None:
     assert value(result, "memory: of all processes") > 10
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_throughput_and_a_comparison(tmp_path: Path) -> None:
     words = "throughput --start --agents 20 --seconds 2 --rates 100,300 --marks 20".split()
     result = measured(tmp_path, *words)
@@ -145,7 +146,7 @@ def test_throughput_and_a_comparison(tmp_path: Path) -> None:
     assert value(result, "events lost") == 0
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_burst_of_enrollments(tmp_path: Path) -> None:
     words = "enroll --start --nodes 1 --agents 40 --clients 8 --burst 60".split()
     result = measured(tmp_path, *words)
@@ -153,7 +154,7 @@ def test_a_burst_of_enrollments(tmp_path: Path) -> None:
     assert value(result, "burst: enrolled") == 60
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_keys_work_at_every_node(tmp_path: Path) -> None:
     result = measured(tmp_path, "keys", "--start", "--agents", "12", "--clients", "2")
     assert value(result, "keys: enrolled") == 12
@@ -161,7 +162,7 @@ def test_keys_work_at_every_node(tmp_path: Path) -> None:
         assert value(result, f"keys: usable {where}, most") > 0
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_agents_move_when_their_node_dies(tmp_path: Path) -> None:
     result = measured(tmp_path, "failover", "--start", "--agents", "30", "--keepalive", "1")
     assert value(result, "failover: agents that lost their node") == 10
@@ -169,7 +170,7 @@ def test_agents_move_when_their_node_dies(tmp_path: Path) -> None:
     assert value(result, "failover: other agents disturbed") == 0
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_stopped_benchmark_leaves_no_node_behind(tmp_path: Path) -> None:
     words = [*GARRISON, "bench", "steady", "--start", "--agents", "2", "--folder", str(tmp_path / "homes")]
     running = subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
@@ -181,7 +182,7 @@ def test_a_stopped_benchmark_leaves_no_node_behind(tmp_path: Path) -> None:
     assert not left_behind(tmp_path / "homes")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_inventory(tmp_path: Path) -> None:
     result = measured(tmp_path, "inventory", "--start", "--agents", "2", "--seconds", "0.1")
     assert value(result, "managers: messages sent again after a new connection") == 0
@@ -192,7 +193,7 @@ def test_inventory(tmp_path: Path) -> None:
     )
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_lists(tmp_path: Path) -> None:
     result = measured(tmp_path, "list", "--start", "--agents", "30", "--runs", "1")
     assert value(result, "cluster_control -a: lines") >= 30
@@ -200,7 +201,7 @@ def test_lists(tmp_path: Path) -> None:
     assert value(result, "start with these agents: serves after") > 0
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_pages_of_the_console(tmp_path: Path) -> None:
     words = "pages --start --agents 30 --connected 5 --past-alerts 100 --runs 1".split()
     path = tmp_path / "result.json"
@@ -212,7 +213,7 @@ def test_pages_of_the_console(tmp_path: Path) -> None:
     assert not [each for each in result.problems if "takes more than" not in each], done.stdout
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_manager_that_runs_is_measured_by_its_address_and_home(tmp_path: Path) -> None:
     lines = tmp_path / "lines.log"
     lines.write_text("Nov 25 22:00:00 h sshd[1]: Failed password for root from 203.0.113.9 port 22 ssh2\n")

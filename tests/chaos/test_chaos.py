@@ -13,7 +13,7 @@ from tests.chaos.play import play
 from tests.network.hosts import Namespaces, why_no_namespaces
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.engine
 @pytest.mark.timeout(900)
 def test_nothing_acknowledged_is_lost_and_no_line_without_a_cause(tmp_path: Path) -> None:

@@ -40,7 +40,7 @@ MIN_TESTED = 10
 """Operations that even a busy machine gets to within that time."""
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.timeout(600)  # the environment is made once, from the package index
 def test_the_api_is_as_described(tmp_path: Path) -> None:
     program = Path(client_python("schemathesis==4.32.5")).with_name("schemathesis")

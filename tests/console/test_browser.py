@@ -23,7 +23,7 @@ PAGES = (
 )  # fmt: skip
 MAX_TABS = 90
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 
 @dataclass

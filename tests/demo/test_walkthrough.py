@@ -31,7 +31,7 @@ def test_the_verdict_names_a_skipped_step(tmp_path: Path, monkeypatch: pytest.Mo
 
 
 @pytest.mark.engine
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.timeout(900)
 def test_the_walkthrough_passes_and_leaves_no_process(tmp_path: Path) -> None:
     folder = tmp_path / "demo-home"

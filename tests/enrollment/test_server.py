@@ -36,7 +36,7 @@ from garrison.wire.health_check import (
 from tests.support.clock import FakeClock, SeededEntropy
 from tests.support.memory_coordination import Hub
 from tests.support.ports import free_port
-from tests.support.reference import ROOT
+from tests.support.reference import ABSENT, ROOT
 from tests.support.wait import until
 
 
@@ -108,7 +108,7 @@ def auth(**more: Any) -> AuthConfig:
 def vector_cases() -> list[Any]:
     path = ROOT / "spec/vectors/agent-channel/enrollment.json"
     if not path.exists():
-        return [pytest.param(None, marks=pytest.mark.skip(reason="reference data not present"))]
+        return [pytest.param(None, marks=pytest.mark.skip(reason=ABSENT))]
     rows = json.loads(path.read_text("utf-8"))["cases"]
     return [pytest.param(row, id=row["name"]) for row in rows if "manager_4_13_plus" in row]
 

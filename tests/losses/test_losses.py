@@ -9,7 +9,7 @@ import pytest
 from tests.losses.play import Row, as_text, play, unexpected
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.engine
 @pytest.mark.timeout(600)
 def test_no_line_is_lost(tmp_path: Path) -> None:

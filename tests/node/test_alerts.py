@@ -23,6 +23,8 @@ from tests.support.cluster import Cluster, cluster
 from tests.support.forked import run_garrison
 from tests.support.ports import free_ports
 
+pytestmark = pytest.mark.long
+
 SYSLOG = """
   <remote>
     <connection>syslog</connection>
@@ -106,7 +108,6 @@ def log_in_badly(port: int, user: str) -> None:
         sock.sendto(bad_login(user), ("127.0.0.1", port))
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(600)
 def test_a_rule_is_rehearsed_on_the_events_of_all_nodes(three: tuple[Cluster, dict[str, int]]) -> None:
     nodes, ports = three
@@ -135,7 +136,6 @@ def test_a_rule_is_rehearsed_on_the_events_of_all_nodes(three: tuple[Cluster, di
     assert "guess: Invalid user" in made.stdout.partition("All samples pass")[2], made
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(600)
 def test_a_sigma_set_is_rehearsed_shared_and_undone(
     three: tuple[Cluster, dict[str, int]], tmp_path: Path
@@ -174,7 +174,6 @@ def test_a_sigma_set_is_rehearsed_shared_and_undone(
     wait_for_rules(before)
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(600)
 def test_alerts_of_all_nodes_are_watched_and_found_at_one(three: tuple[Cluster, dict[str, int]]) -> None:
     nodes, ports = three
@@ -213,7 +212,6 @@ def test_alerts_of_all_nodes_are_watched_and_found_at_one(three: tuple[Cluster, 
     assert reader.has_ended.wait(60), "the stream ends with its token"
 
 
-@pytest.mark.slow
 def test_an_event_is_found_and_exported_after_its_node_has_ended(
     three: tuple[Cluster, dict[str, int]],
 ) -> None:

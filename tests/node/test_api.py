@@ -53,6 +53,7 @@ def items(answer: Any) -> list[Any]:
     return list(answer["data"]["affected_items"])
 
 
+@pytest.mark.long
 def test_any_node_answers_for_the_whole_cluster(tmp_path: Path) -> None:
     with served(tmp_path, 3) as (nodes, api, word):
         master = nodes.wait(nodes.master)

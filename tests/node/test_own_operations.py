@@ -8,6 +8,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from garrison.agent.enroll import EnrollmentRequest
 from garrison.agent.enroll_client import request_key
 from garrison.enrollment.tls_store import make_certificate
@@ -18,6 +20,7 @@ from tests.support.cluster import Cluster
 from tests.support.dashboard import asked_series, given_series
 
 
+@pytest.mark.long
 def test_the_cluster_is_seen_and_moved_from_any_node(tmp_path: Path) -> None:
     with served(tmp_path, 3) as (nodes, api, _):
         master = nodes.wait(nodes.master)

@@ -7,14 +7,12 @@ from pathlib import Path
 
 from garrison.alerts.record import Context
 from garrison.alerts.sink import AlertSink, SinkPlan
-from garrison.analysis.compile import compile_program
-from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.history.search.live import AlertBatch
 from garrison.pipeline.alert_tap import AlertTap
 from garrison.pipeline.events import EventPipeline
-from garrison.ruleset import FOLDER
 from tests.support.clock import FakeClock
+from tests.support.starter import starter_program
 
 FAILED = b"Dec 10 06:55:46 rtr sudo: eve : user NOT in sudoers ; PWD=/ ; USER=root ; COMMAND=/usr/bin/id"
 QUIET = b"Dec 10 06:55:46 rtr nothing[1]: nothing that a rule knows"
@@ -24,7 +22,7 @@ def test_what_is_written_is_handed_on_while_the_tap_is_open(tmp_path: Path) -> N
     async def play() -> None:
         clock, handed = FakeClock(), list[AlertBatch]()
         sink = AlertSink(tmp_path, SinkPlan(), Context(manager_name="gate"), clock)
-        analyzer = Analyzer(compile_program(load_folder(FOLDER)), host_name=b"gate")
+        analyzer = Analyzer(starter_program(), host_name=b"gate")
         pipeline = EventPipeline(analyzer, sink, lambda: clock.now().timestamp())
         tap = AlertTap(pipeline, clock, handed.append)
 

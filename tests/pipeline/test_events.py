@@ -10,15 +10,13 @@ import pytest
 
 from garrison.alerts.record import Context
 from garrison.alerts.sink import AlertSink, SinkPlan
-from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer, decoding_order
 from garrison.ingest.ports import AgentEvent
 from garrison.pipeline.events import EventPipeline
 from garrison.registry.model import Agent
-from garrison.ruleset import FOLDER
 from tests.support.clock import FakeClock
+from tests.support.starter import starter_program
 
 LINE = b"Dec 10 06:55:46 rtr sshd[24200]: Failed password for root from 203.0.113.9 port 4001 ssh2"
 
@@ -27,7 +25,7 @@ def test_a_line_of_a_syslog_sender_is_seen_as_its_own(tmp_path: Path) -> None:
     async def play() -> None:
         clock = FakeClock()
         sink = AlertSink(tmp_path, SinkPlan(), Context(manager_name="gate"), clock)
-        analyzer = Analyzer(compile_program(load_folder(FOLDER)), host_name=b"gate")
+        analyzer = Analyzer(starter_program(), host_name=b"gate")
         pipeline = EventPipeline(analyzer, sink, lambda: clock.now().timestamp())
         assert pipeline.offer_lines("192.0.2.7", [LINE, LINE.replace(b".9 ", b".8 ")])
         await sink.flush()
@@ -46,7 +44,7 @@ def test_events_that_took_too_long_are_told_once_a_minute(
     async def play() -> None:
         clock = FakeClock()
         sink = AlertSink(tmp_path, SinkPlan(), Context(manager_name="gate"), clock)
-        analyzer = Analyzer(compile_program(load_folder(FOLDER)), host_name=b"gate")
+        analyzer = Analyzer(starter_program(), host_name=b"gate")
         pipeline = EventPipeline(analyzer, sink, lambda: clock.now().timestamp())
         for expected in (1, 1, 1):
             analyzer.state.unfinished += 1
@@ -68,7 +66,7 @@ def test_alerts_stand_in_the_order_in_which_the_events_came(tmp_path: Path) -> N
     async def play() -> None:
         clock = FakeClock()
         sink = AlertSink(tmp_path, SinkPlan(), Context(manager_name="gate"), clock)
-        analyzer = Analyzer(compile_program(load_folder(FOLDER)), host_name=b"gate")
+        analyzer = Analyzer(starter_program(), host_name=b"gate")
         pipeline = EventPipeline(analyzer, sink, lambda: clock.now().timestamp())
         pipeline.offer_lines("192.0.2.7", lines)
         await sink.flush()
@@ -96,7 +94,7 @@ def test_events_that_no_decoder_can_read_are_told_with_their_source(
     async def play() -> None:
         clock = FakeClock()
         sink = AlertSink(tmp_path, SinkPlan(), Context(manager_name="gate"), clock)
-        analyzer = Analyzer(compile_program(load_folder(FOLDER)), host_name=b"gate")
+        analyzer = Analyzer(starter_program(), host_name=b"gate")
         pipeline = EventPipeline(analyzer, sink, lambda: clock.now().timestamp())
         agent = Agent(id="001", name="pc\n1", ip="any", key="k")
         pipeline.offer([AgentEvent(agent, "f", b"EventChannel", b"{}", 1.0)] * 2)

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from functools import cache
 from pathlib import Path
 
 import pytest
 
 from garrison.alerts.record import Context
 from garrison.alerts.sink import AlertSink, SinkPlan
-from garrison.analysis.compile import compile_program
-from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.config.home import Home
 from garrison.config.model import WalMode
@@ -22,15 +19,13 @@ from garrison.outputs.alert import decode_alert
 from garrison.pipeline.event_batch import Event
 from garrison.pipeline.events import EventPipeline
 from garrison.pipeline.wal_replay import NodeWals
-from garrison.ruleset import FOLDER
 from garrison.wire.receipts import split_number
 from tests.ingest.lab import DB, WEB
 from tests.ingest.test_receipts import numbered
 from tests.support.clock import FakeClock
 from tests.support.json_lines import read_rows
 from tests.support.peers.stock_agent import StockAgent
-
-starter_program = cache(lambda: compile_program(load_folder(FOLDER)))
+from tests.support.starter import starter_program
 
 
 def line(number: int) -> bytes:

@@ -4,24 +4,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable
-from functools import cache
 from typing import Any
 
-from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.program import Program
-from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
-from garrison.ruleset import FOLDER
 from tests.support.reference import reference_path
+from tests.support.starter import starter_program
 
 START = 1795576975.0
-
-
-@cache
-def program() -> Program:
-    """The compiled starter ruleset."""
-    return compile_program(load_folder(FOLDER))
 
 
 def shared_cases() -> list[dict[str, Any]]:
@@ -35,7 +25,7 @@ def judge_all(
     messages: Iterable[tuple[bytes, bytes]], every_s: float = 1.0, queue: str = "1"
 ) -> list[Verdict]:
     """The verdicts on (location, message), one `every_s` seconds, by one fresh analyzer. `queue` 1 is for logs."""
-    analyzer = Analyzer(program(), host_name=b"manager.example")
+    analyzer = Analyzer(starter_program(), host_name=b"manager.example")
     verdicts = []
     for count, (location, message) in enumerate(messages):
         verdict = analyzer.analyze(

@@ -78,6 +78,7 @@ def test_beside_others_it_loads_without_a_word() -> None:
     assert all(200_000 <= name < 210_000 for name in names)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("corpus", ["cases.jsonl", "more/cases.jsonl"])
 def test_verdicts_of_the_other_ruleset_stay_as_they_are(corpus: str) -> None:
     for line in reference_path(f"ruleset/{corpus}").read_text("utf-8").splitlines():

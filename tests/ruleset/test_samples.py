@@ -19,7 +19,8 @@ import pytest
 
 from garrison.alerts.attack import attack_table
 from garrison.ruleset import FOLDER
-from tests.ruleset.running import judge_all, program
+from tests.ruleset.running import judge_all
+from tests.support.starter import starter_program
 
 SAMPLES = Path(__file__).parent / "samples"
 
@@ -123,26 +124,28 @@ def test_every_rule_has_a_sample_and_a_near_miss() -> None:
 
 
 def test_ids_are_our_own() -> None:
-    ids = {rule.info.id for rule in program().rules}
+    ids = {rule.info.id for rule in starter_program().rules}
     assert len(ids) > 100
     assert all(rule_id < 10 or 200_000 <= rule_id < 210_000 for rule_id in ids)
 
 
 def test_every_technique_is_one_of_attack() -> None:
-    marks = [rule.info.mitre for rule in program().rules if rule.info.mitre is not None]
+    marks = [rule.info.mitre for rule in starter_program().rules if rule.info.mitre is not None]
     assert len(marks) > 100
     assert {name for mark in marks for name in attack_table().unknown(mark)} == set()
 
 
 def test_levels_are_those_of_the_page() -> None:
     critical_vulnerability = 203506  # it has the level of its counterpart in 4.x
-    assert [rule.info.id for rule in program().rules if rule.info.level > 12] == [critical_vulnerability]
-    urgent = [rule.info for rule in program().rules if rule.info.level == 12]
+    assert [rule.info.id for rule in starter_program().rules if rule.info.level > 12] == [
+        critical_vulnerability
+    ]
+    urgent = [rule.info for rule in starter_program().rules if rule.info.level == 12]
     assert all(node_info.mitre is not None or b"agent_flooding" in node_info.groups for node_info in urgent)
 
 
 def test_the_ruleset_loads_without_a_word() -> None:
-    assert program().warnings == ()
+    assert starter_program().warnings == ()
 
 
 def test_every_group_list_ends_with_a_comma() -> None:

@@ -5,19 +5,16 @@ from __future__ import annotations
 import json
 import uuid
 from dataclasses import replace
-from functools import cache
 from xml.sax.saxutils import escape
 
 from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival, Verdict
-from garrison.analysis.program import Program
-from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.analysis.sigma.model import encode_set
 from garrison.analysis.source import Source, SourceFile
-from garrison.ruleset import FOLDER
 from garrison.sigma.convert import Conversion, SourceOptions, convert
 from garrison.sigma.rule_ids import RuleNumbers
+from tests.support.starter import starter_program
 
 SYSMON = "Microsoft-Windows-Sysmon/Operational"
 NO_OPTIONS = SourceOptions()
@@ -57,11 +54,6 @@ def set_file(conversion: Conversion, name: str = "a") -> SourceFile:
     return SourceFile(path=f"{name}.sigma.jsonl", text=encode_set(conversion.rules.values()))
 
 
-@cache
-def starter() -> Program:
-    return compile_program(load_folder(FOLDER))
-
-
 class SigmaLab:
     """An analyzer with rules that must all convert."""
 
@@ -69,7 +61,7 @@ class SigmaLab:
         conversion = converted(*texts, options=options)
         assert conversion.refused == []
         sigma = compile_program(Source(rules=(set_file(conversion),))).sigma
-        self.analyzer = Analyzer(replace(starter(), sigma=sigma), host_name=b"gate")
+        self.analyzer = Analyzer(replace(starter_program(), sigma=sigma), host_name=b"gate")
 
     def verdict(self, log: str, at: float = 0) -> Verdict:
         queue = "f" if log.startswith('{"Event"') else "1"

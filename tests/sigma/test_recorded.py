@@ -13,20 +13,21 @@ from garrison.analysis.run import Analyzer
 from garrison.ruleset import FOLDER
 from garrison.sigma.convert import SourceOptions, convert
 from garrison.sigma.rule_ids import RuleNumbers
-from tests.sigma.lab import set_file, starter
+from tests.sigma.lab import set_file
 from tests.sigma.recorded_attacks import matched_uuids, public_rules, recorded_events
 from tests.support.reference import reference_path
+from tests.support.starter import starter_program
 
 CONTEXT = Context(manager_name="manager")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_all_attacks_are_seen_and_the_tree_answers_as_before() -> None:
     folder, source = reference_path("sigma"), load_folder(FOLDER)
     conversion = convert(public_rules(folder), SourceOptions(), RuleNumbers().number_of)
     assert len(conversion.rules) >= 2_839
     program = compile_program(replace(source, rules=(*source.rules, set_file(conversion))))
-    loaded, without = Analyzer(program, host_name=b"m"), Analyzer(starter(), host_name=b"m")
+    loaded, without = Analyzer(program, host_name=b"m"), Analyzer(starter_program(), host_name=b"m")
     unindexed = Analyzer(program, host_name=b"m", tries_all=True)
     additional = []
     for event in recorded_events(folder):

@@ -25,7 +25,7 @@ from tests.simulation.host import NodeClasses
 from tests.simulation.world import simulate
 
 WITHIN_SEEDS = 40
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 
 def found(node_classes: NodeClasses, *, first: int = 1, **fixed: Any) -> str:

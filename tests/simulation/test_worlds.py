@@ -15,7 +15,9 @@ PARTS = 4
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("part", range(PARTS))
+@pytest.mark.parametrize(
+    "part", [0, *(pytest.param(part, marks=pytest.mark.long) for part in range(1, PARTS))]
+)
 def test_every_world_ends_well(part: int) -> None:
     first, after = (1 + number * RUNS // PARTS for number in (part, part + 1))
     told, steps = run_some(first, after - first, {})
@@ -23,7 +25,7 @@ def test_every_world_ends_well(part: int) -> None:
     assert steps > (after - first) * 3000, "the worlds did next to nothing"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("work", range(1, 9))
 def test_a_crash_at_every_step_of_a_piece_of_work(work: int) -> None:

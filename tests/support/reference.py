@@ -18,13 +18,14 @@ from garrison.analysis.program import Program
 from garrison.analysis.ruleset_reader import load_folder
 
 ROOT = Path(os.environ.get("GARRISON_REFERENCE", Path(__file__).resolve().parents[3] / "shared"))
+ABSENT = "needs the reference data (GARRISON_REFERENCE); a table of its cases counts as one test"
 
 
 def reference_path(relative: str) -> Path:
     """The file or folder below the reference data; skips the calling test where it is absent."""
     path = ROOT / relative
     if not path.exists():
-        pytest.skip(f"reference data not present: {relative} (set GARRISON_REFERENCE to its folder)")
+        pytest.skip(f"the reference data lacks {relative}" if ROOT.exists() else ABSENT)
     return path
 
 

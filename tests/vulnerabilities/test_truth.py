@@ -46,7 +46,7 @@ BEYOND_THE_TRUTH_SET = [
 ]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_real_advisories(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     sources, feed, rows = reference_path("feeds"), tmp_path / "feed", tmp_path / "rows"
     assert (

@@ -15,6 +15,8 @@ import pytest
 from garrison import wire
 from garrison.core.errors import PeerError
 from garrison.wire import (
+    address,
+    agent_frame,
     agent_message,
     client_keys,
     control,
@@ -173,6 +175,31 @@ def test_a_damaged_envelope_is_refused_with_the_stock_log_number(plaintext: byte
     assert (failure.value.number, failure.value.wrong_key) == (log_number, log_number == 1404)
 
 
+@pytest.mark.parametrize(
+    ("envelope", "reason"),
+    [
+        (b"#DES:x", "no cipher tag"),
+        (b"#AES:short", "not whole blocks"),
+        (b"#AES:" + bytes(16), "padding is wrong"),
+    ],
+)
+def test_an_envelope_that_cannot_be_decrypted_is_refused(envelope: bytes, reason: str) -> None:
+    with pytest.raises(OpenFailure, match=reason):
+        agent_message.open_envelope(envelope, agent_message.derive(ENTRY))
+
+
+def test_a_frame_over_the_limit_is_refused_but_earlier_frames_are_kept() -> None:
+    with pytest.raises(agent_frame.FrameTooBig) as refusal:
+        agent_frame.FrameReader().feed(b"\x02\0\0\0ok" + b"\x01\0\x01\0")
+    assert refusal.value.frames == [b"ok"]
+
+
+def test_names_and_addresses_get_their_registered_form() -> None:
+    assert names.clean_host_name("mail 7.example!") == "mail7.example"
+    assert address.parse_registered("10.1.0.0/255.255.0.0") == "10.1.0.0/16"
+    assert address.normalize_source("::ffff:10.0.0.7") == "10.0.0.7"
+
+
 def test_counters_are_stored_and_refuse_a_replay() -> None:
     stored = counters.decode_counters("7:9997:2:")
     assert counters.encode_counters(stored.next()) == "8:1:"
@@ -223,6 +250,7 @@ def test_a_bundle_of_two_groups_joins_agent_conf_and_takes_other_files_from_the_
         b"!1 x.txt\n2"
     )
     assert merged.encode_bundle(merged.group_hash("mail,eu"), files.items()) == bundle
+    assert merged.encode_bundle("mail", [(".hidden", b"x")]) == b"#mail\n"
     assert merged.decode_bundle(bundle) == list(files.items())
 
 

@@ -24,7 +24,7 @@ from garrison.wire import (
 from garrison.wire.agent_message import ById, CipherMethod, OpenFailure
 from garrison.wire.counters import Counters, CounterVerdict
 from garrison.wire.keepalive import Keepalive, decode_keepalive
-from tests.support.reference import ROOT, vectors
+from tests.support.reference import ABSENT, ROOT, vectors
 
 FOLDER = ROOT / "spec/vectors"
 
@@ -33,7 +33,7 @@ def cases(name: str, member: str = "cases") -> list[Any]:
     """The cases of a vector file as parameters; one skipped parameter when the file is missing."""
     path = FOLDER / f"agent-channel/{name}.json"
     if not path.exists():
-        return [pytest.param(None, marks=pytest.mark.skip(reason="reference data not present"))]
+        return [pytest.param(None, marks=pytest.mark.skip(reason=ABSENT))]
     rows = json.loads(path.read_text("utf-8"))[member]
     return [pytest.param(row, id=str(row.get("name", index))) for index, row in enumerate(rows)]
 
@@ -323,7 +323,7 @@ def test_enrollment_lines(case: dict[str, Any]) -> None:
 def recordings() -> list[Any]:
     folder = FOLDER / "captures"
     if not folder.is_dir():
-        return [pytest.param(None, marks=pytest.mark.skip(reason="reference data not present"))]
+        return [pytest.param(None, marks=pytest.mark.skip(reason=ABSENT))]
     return [pytest.param(path, id=path.stem) for path in sorted(folder.glob("*.json"))]
 
 

@@ -17,7 +17,7 @@ from garrison.config.model import ServerConfig
 from garrison.core.errors import PeerError
 from garrison.wire import control
 from garrison.wire.client_keys import KeyEntry
-from tests.support.reference import ROOT
+from tests.support.reference import ABSENT, ROOT
 
 ENTRY = KeyEntry(id="001", name="web01", ip="any", key="a" * 64)
 FACTS = AgentFacts(uname="Linux |h |6 |#1 |x86_64 [Debian|debian: 12] - Wazuh v4.14.7")
@@ -117,7 +117,7 @@ def test_a_refused_version_is_told() -> None:
 def vector_cases() -> list[Any]:
     path = ROOT / "spec/vectors/agent-channel/agent-receive.json"
     if not path.exists():
-        return [pytest.param(None, marks=pytest.mark.skip(reason="reference data not present"))]
+        return [pytest.param(None, marks=pytest.mark.skip(reason=ABSENT))]
     return [pytest.param(case, id=case["name"]) for case in json.loads(path.read_text("utf-8"))["cases"]]
 
 

@@ -12,7 +12,7 @@ from garrison.analysis.event import Arrival, Event
 from garrison.analysis.run import Analyzer
 from tests.analysis.decoders.test_decode import analyzers, kid, root
 from tests.analysis.lab import Lab, child, rule
-from tests.support.reference import ROOT, full_program
+from tests.support.reference import ABSENT, ROOT, full_program
 
 CASES = ROOT / "cases/logs-of-today.jsonl"
 
@@ -184,7 +184,7 @@ TODAY: dict[str, tuple[str | None, str]] = {
 }
 
 
-@pytest.mark.skipif(not CASES.exists(), reason="reference data not present")
+@pytest.mark.skipif(not CASES.exists(), reason=ABSENT)
 def test_current_programs() -> None:
     analyzer = Analyzer(full_program(), host_name=b"manager")
     for case in map(json.loads, CASES.read_text("utf-8").splitlines()):

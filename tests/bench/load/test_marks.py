@@ -7,13 +7,11 @@ import json
 from hypothesis import given
 from hypothesis import strategies as st
 
-from garrison.analysis.compile import compile_program
 from garrison.analysis.event import Arrival
-from garrison.analysis.ruleset_reader import load_folder
 from garrison.analysis.run import Analyzer
 from garrison.bench.load import lines
 from garrison.bench.load.marks import MarkReader
-from garrison.ruleset import FOLDER
+from tests.support.starter import starter_program
 
 
 def alert_of(line: bytes) -> bytes:
@@ -62,7 +60,7 @@ def test_a_too_long_line_is_dropped() -> None:
 
 
 def analyzer() -> Analyzer:
-    return Analyzer(compile_program(load_folder(FOLDER)), host_name=b"manager")
+    return Analyzer(starter_program(), host_name=b"manager")
 
 
 def alerts(judge: Analyzer, line: bytes, at: float) -> bool:

@@ -11,7 +11,7 @@ import pytest
 from garrison.cli.main import main
 from garrison.cli.ruleset.line_template import find_template
 from garrison.cli.ruleset.logtest_jsonl import answer_lines
-from tests.ruleset.running import program
+from tests.support.starter import starter_program
 
 HEADER = "Nov 25 10:00:00 gate shop[7]: "
 LOGINS = [
@@ -120,7 +120,7 @@ def test_the_log_test_takes_a_queue(capsys: Output) -> None:
     requests = [
         json.dumps({"log": json.dumps({"Event": event}), "queue": queue}).encode() for queue in ("f", [])
     ]
-    assert answer_lines(program(), requests) == 1
+    assert answer_lines(starter_program(), requests) == 1
     shown = capsys.readouterr()
     assert json.loads(shown.out)["rule_id"] == "203115"
     assert "line 2: invalid request: 'queue' must be" in shown.err
@@ -139,7 +139,7 @@ def test_members_of_json_get_their_common_names() -> None:
 
 def test_the_log_test_says_why_it_cannot_read_a_line(capsys: Output) -> None:
     lines = [rb'{"log":"\ud800"}', b'{"log":"25/11 gate shop: x"}', b'{"log":"x","queue":"f"}']
-    assert answer_lines(program(), lines) == 1
+    assert answer_lines(starter_program(), lines) == 1
     shown = capsys.readouterr()
     header, event = (json.loads(line)["note"] for line in shown.out.splitlines())
     assert "line 1: invalid request" in shown.err and "No syslog header" in header and "<Event>" in event

@@ -280,6 +280,7 @@ class Fleet:
         self.moves.setdefault(agent, []).append(now)
 
 
+@pytest.mark.long
 @settings(max_examples=40, deadline=None)
 @given(seed=st.integers(0, 1 << 30), size=st.integers(2, 5), agents=st.integers(0, 80))
 def test_a_course_with_agents_that_go_where_they_like_comes_to_rest(

@@ -107,6 +107,7 @@ def test_agents_that_arrive_nowhere_slow_the_rest_down() -> None:
     )
 
 
+@pytest.mark.long
 @settings(max_examples=60, deadline=None)
 @given(
     agents=st.integers(0, 300),

@@ -109,7 +109,7 @@ async def running(folder: Path) -> AsyncIterator[World]:
 
 
 def rules(node: files.Node) -> int:
-    return len(list((node.root / "etc/rules").iterdir()))
+    return len(list((node.root / "etc/rules").glob("*.xml")))  # a file that is still written has another name
 
 
 def test_everything_comes_back_from_the_best_copy(tmp_path: Path) -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+import pytest
+
 from tests.support.cluster import Cluster, cluster
 
 GOOD = "<ossec_config>\n  <alerts>\n    <log_alert_level>7</log_alert_level>\n  </alerts>\n</ossec_config>\n"
@@ -25,6 +27,7 @@ def says(nodes: Cluster, at: str, words: str, *texts: str) -> None:
     )
 
 
+@pytest.mark.long
 def test_versions_on_three_nodes(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3) as nodes:
         nodes.wait(nodes.master, what="one master")
@@ -118,6 +121,7 @@ def test_a_node_that_cannot_take_it_says_no_for_all(tmp_path: Path) -> None:
         says(nodes, "m2", "config history", "garrison", "not every node used version 2")
 
 
+@pytest.mark.long
 def test_a_node_that_was_away_keeps_the_last_good(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3) as nodes:
         nodes.wait(nodes.master, what="one master")

@@ -6,6 +6,8 @@ import asyncio
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
+
 from garrison.hosts.reader import HostRow, read_hosts
 from garrison.hosts.schema import store_path
 from garrison.hosts.tables import FILES, ROOTCHECK, SCA_CHECKS, HostTable
@@ -94,6 +96,7 @@ async def play(nodes: Cluster, agent: Agent) -> None:
     assert stored("m1") == stored("m3") and len(stored("m1")) == 65
 
 
+@pytest.mark.long
 def test_states_survive_a_kill_and_follow_their_agent(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3, start=False) as nodes:
         with (nodes["m2"].home / "etc/local_internal_options.conf").open("a") as options:

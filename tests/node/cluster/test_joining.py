@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.support.cluster import NodeProcess, cluster
 
 USERS = "api/configuration/security/private_key.pem"
@@ -15,6 +17,7 @@ def edit(node: NodeProcess, old: str, new: str) -> None:
     path.write_text(path.read_text().replace(old, new))
 
 
+@pytest.mark.long
 def test_a_manager_that_ran_alone_sets_its_data_aside_and_keeps_its_drain_mark_under_a_new_name(
     tmp_path: Path,
 ) -> None:

@@ -15,7 +15,7 @@ from tests.support.peers.roaming_agent import RoamingAgent, roaming
 from tests.support.wait import until
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.timeout(900)
 def test_members_join_leave_and_are_replaced_under_the_agents_feet(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3, workers=1) as nodes:

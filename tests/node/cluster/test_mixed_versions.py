@@ -20,7 +20,7 @@ def make_newer(nodes: Cluster, name: str) -> None:
     nodes[name].program = (sys.executable, next_version_node.__file__)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_one_version_apart_works_together_and_two_are_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -47,7 +47,7 @@ def lay_out_agent(home: Path, agent: Agent, nodes: Cluster, log: Path) -> None:
     (home / "etc/ossec.conf").write_text(text)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_agents_are_brought_to_the_nodes_that_carry_less(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3, start=False) as nodes:
         start_impatient(nodes)
@@ -132,7 +132,7 @@ async def _rebalance(nodes: Cluster, crowd: list[RoamingAgent], own: Path, log: 
         assert code == 2 and "percent from 1 to 100" in fault
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.skipif(
     not Path(STREAM_MODULE).exists(), reason="nginx with its stream module is not installed (make deps)"
 )

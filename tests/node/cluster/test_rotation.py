@@ -29,6 +29,7 @@ from tests.support.cluster import KEY, Cluster, cluster
 NEW = "fedcba9876543210fedcba9876543210"
 
 
+@pytest.mark.long
 def test_three_members_change_their_key_while_they_run(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3) as nodes:
         nodes.wait(nodes.master, what="one master")

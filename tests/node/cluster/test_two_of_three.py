@@ -62,7 +62,7 @@ ONE = [
 ]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.timeout(900)
 def test_every_command_with_two_of_three_and_with_one(tmp_path: Path) -> None:
     (tmp_path / "c.conf").write_text(

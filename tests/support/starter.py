@@ -1,0 +1,15 @@
+"""The starter ruleset, compiled once a process."""
+
+from __future__ import annotations
+
+from functools import cache
+
+from garrison.analysis.compile import compile_program
+from garrison.analysis.program import Program
+from garrison.analysis.ruleset_reader import load_folder
+from garrison.ruleset import FOLDER
+
+
+@cache
+def starter_program() -> Program:
+    return compile_program(load_folder(FOLDER))
