@@ -154,6 +154,7 @@ def _a_new_master_takes_over(nodes: Cluster, api: dict[str, ApiClient], word: st
     client_of(nodes, left[0], word).get("/")
 
 
+@pytest.mark.long
 def test_one_node_answers_every_read_and_shows_no_secret(tmp_path: Path) -> None:
     with served(tmp_path, 1) as (nodes, clients, word):
         api, home = clients["m1"], nodes["m1"].home

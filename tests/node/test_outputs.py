@@ -61,7 +61,7 @@ def export_log(url: str, certificate: Path, password: str, line: str) -> None:
     provider.shutdown()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_each_output_works_by_itself(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"):  # they override the exporter's certificate file
         monkeypatch.delenv(name, raising=False)

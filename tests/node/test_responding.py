@@ -97,6 +97,7 @@ def nodes(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Cluster]:
         yield made
 
 
+@pytest.mark.long
 def test_rules_order_responses_of_agents_anywhere(nodes: Cluster, tmp_path: Path) -> None:
     sender, other = enroll(nodes, 2)
 

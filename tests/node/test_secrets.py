@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import httpx2
+import pytest
 
 from garrison.api.route_table import all_routes
 from garrison.console.page_table import all_page_routes
@@ -64,6 +65,7 @@ TOOLS = (
 """`manage_agents -e` prints a key, because that is its purpose."""
 
 
+@pytest.mark.long
 def test_secrets_stay_where_they_belong(tmp_path: Path) -> None:
     with cluster(tmp_path, start=False, has_console=True) as nodes:
         home = nodes["m1"].home

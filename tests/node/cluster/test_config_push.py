@@ -94,6 +94,7 @@ def test_versions_on_three_nodes(tmp_path: Path) -> None:
         nodes.wait(lambda: path.read_text() == third, what="the node that was away takes it on return")
 
 
+@pytest.mark.long
 def test_a_node_that_cannot_take_it_says_no_for_all(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3) as nodes:
         nodes.wait(nodes.master, what="one master")

@@ -5,9 +5,12 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+import pytest
+
 from tests.support.cluster import KEY, cluster
 
 
+@pytest.mark.long
 def test_an_edited_node_is_told_with_its_line(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3) as nodes:
         nodes.wait(nodes.master, what="one master")

@@ -8,9 +8,12 @@ import signal
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from tests.support.cluster import cluster
 
 
+@pytest.mark.long
 def test_the_status_follows_the_cluster(tmp_path: Path) -> None:
     with cluster(tmp_path, masters=3) as nodes:
         nodes.wait(nodes.master, what="one master")
