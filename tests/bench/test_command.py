@@ -117,7 +117,7 @@ def value(result: Result, name: str) -> float:
 pytestmark = [pytest.mark.engine, pytest.mark.timeout(900)]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_connect(tmp_path: Path) -> None:
     result = measured(tmp_path, "connect", "--start", "--agents", "40")
     assert value(result, "agents connected") == 40

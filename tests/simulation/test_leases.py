@@ -11,7 +11,7 @@ from tests.support.memory_coordination import MemoryBucket
 SEEDS = 50
 
 
-@pytest.mark.parametrize("part", range(5))
+@pytest.mark.parametrize("part", [0, *(pytest.param(part, marks=pytest.mark.long) for part in range(1, 5))])
 def test_one_master_at_a_time(part: int) -> None:
     for seed in range(part * SEEDS // 5, (part + 1) * SEEDS // 5):
         told = run(seed)
