@@ -30,7 +30,7 @@ def test_links_inside_the_folder_are_read_and_others_are_refused(home: Path) -> 
     (home / "etc/shared/copy").symlink_to("web")
     (home / "etc/authd.secret").write_text("secret")
     for name, target in {
-        "shadow": "/etc/shadow",
+        "passwd": "/etc/passwd",
         "secret": "../../authd.secret",
         "environ": "/proc/self/environ",
         "gone": "nothing",
@@ -48,7 +48,7 @@ def test_links_inside_the_folder_are_read_and_others_are_refused(home: Path) -> 
         "etc/shared/copy/same/agent.conf",
     }
     refused = {path.removeprefix(f"{GROUP}/"): why for path, why in disk.left_out.items() if GROUP in path}
-    assert refused["shadow"] == "it is a link to /etc/shadow, outside its folder"
+    assert refused["passwd"] == "it is a link to /etc/passwd, outside its folder"
     assert refused["etc"] == "it is a link to /etc, outside its folder"
     assert "outside its folder" in refused["secret"] and "outside its folder" in refused["environ"]
     assert refused["gone"] == "it is a link to a file that is not there"
