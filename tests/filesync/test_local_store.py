@@ -55,7 +55,7 @@ def test_links_inside_the_folder_are_read_and_others_are_refused(home: Path) -> 
     assert "Too many levels" in refused["itself"]
     assert refused["above"] == "it is a link to a folder that holds it"
     with pytest.raises(StoreError, match="outside its folder"):
-        disk.read(f"{GROUP}/shadow")
+        disk.read(f"{GROUP}/passwd")
 
 
 def test_a_link_to_a_mounted_volume_is_read(home: Path) -> None:
